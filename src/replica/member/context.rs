@@ -11,6 +11,7 @@ use super::reasons::RoleChangeReason;
 use super::role_end::RoleAssignment;
 use super::second_site::SecondSite;
 use super::stranded::StrandedLearners;
+use super::succession::Succession;
 use super::timing::Timing;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
@@ -45,6 +46,7 @@ pub(super) struct MemberContext {
     pub history: HistoryGuard,
     pub stranded: StrandedLearners,
     pub transfer: TransferRequest,
+    pub succession: Succession,
     pub random: SplitMix64,
     pub outbox: MemberOutbox,
 }

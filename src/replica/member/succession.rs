@@ -2,7 +2,8 @@
 //!
 //! Such a leader refuses the writes of the whole ensemble, so **it does not stay the leader while a voter with room
 //! could lead.** Votes do not depend on disk space, because their order must remain ZooKeeper's. A full member can
-//! therefore win any election, and then hands over.
+//! therefore win any election, and then hands over. It begins to do so before it admits the first request, so that
+//! the writes which were held through the election go to its successor instead of being refused.
 //!
 //! A follower that reports a lack of room is never chosen, so the leadership does not circulate if all disks are full.
 //! A follower that cannot report, or has little room, is tried once. It is tried again only after another member has
@@ -19,6 +20,15 @@ use std::time::Duration;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause, which limits for how long writes still fail once a successor works.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// For how many ping intervals a new leader with a full disk waits to learn which followers have room.
+pub(super) const AWAITED_PINGS: u32 = 3;
+
+/// Returns whether no follower is known to have room, but the next pong may show one.
+pub(super) fn awaits_pong(followers: &[(ServerId, FollowerRoom)]) -> bool {
+    let has = |wanted| followers.iter().any(|(_, room)| *room == wanted);
+    has(FollowerRoom::Awaited) && !has(FollowerRoom::Enough)
+}
 
 /// A member's attempts to hand over since its disk became full.
 #[derive(Debug, Default)]

@@ -205,6 +205,10 @@ impl Node {
         self.shared.is_disk_full.store(state != StorageState::Good, std::sync::atomic::Ordering::Relaxed);
     }
 
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.storage == StorageState::Full
+    }
+
     pub(crate) fn room_to_lead(&self) -> Room {
         self.shared.room_to_lead()
     }

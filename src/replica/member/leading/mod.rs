@@ -19,6 +19,7 @@
 //! * The node accepts no requests while the leader is paused for a leadership transfer or a site switch.
 
 mod touches;
+mod transfer;
 
 use super::context::MemberContext;
 use super::electing::EarlyLearners;
@@ -27,16 +28,14 @@ use super::links::SyncSource;
 use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
-use super::succession::Succession;
+use super::succession::{AWAITED_PINGS, awaits_pong};
 use super::timing::{CAPACITY_UPDATE_INTERVAL, SNAPSHOT_WAIT};
 use crate::disk::Durable;
-use crate::peer::{HistoryPosition, Packet, PacketKind, PeerState, Revalidation};
-use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState, TreeCheck};
+use crate::peer::{Packet, PacketKind, PeerState, Revalidation};
+use crate::replica::{CannotPropose, Contact, DiskOp, Event, Input, LearnerLink, ReconfigState};
 use crate::session::LearnerReport;
-use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
-use crate::zab::leader::{
-    HandOverRefusal, Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin,
-};
+use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid};
+use crate::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, StepDownReason, SyncOrigin};
 use crate::zab::{CommitWindow, Proposal, Vote};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -48,8 +47,8 @@ enum LeadingStage {
     /// Discovery or synchronization: no quorum has acknowledged NEWLEADER yet.
     Synchronizing { since: Instant },
     /// The leader is established, and the node is applying the rest of its history. Requests from learners
-    /// are queued until it has finished.
-    CatchingUp { requests: Vec<LeaderOutput> },
+    /// are queued until it has finished. A leader with a full disk also waits here for its followers' first pongs.
+    CatchingUp { requests: Vec<LeaderOutput>, pongs_due: Instant },
     /// Broadcast: the node accepts requests.
     Serving,
 }
@@ -335,7 +334,10 @@ impl Leading {
             // cause a busy loop.
             self.leader.poll_timeout()
         } else {
-            let next = self.leader.poll_timeout().min(cx.node.poll_timeout());
+            let mut next = self.leader.poll_timeout().min(cx.node.poll_timeout());
+            if let LeadingStage::CatchingUp { pongs_due, .. } = self.stage {
+                next = next.min(pongs_due);
+            }
             self.hold_deadline(cx).map_or(next, |end| end.min(next))
         }
     }
@@ -360,7 +362,7 @@ impl Leading {
         }
         // The node applies a long history in several steps, so it may finish well after the leader was
         // established.
-        if matches!(self.stage, LeadingStage::CatchingUp { .. }) && !cx.node.is_behind() {
+        if self.is_ready_to_serve(cx, now) {
             progressed = true;
             self.begin_service(cx, now)?;
         }
@@ -371,6 +373,13 @@ impl Leading {
             Some(why) => Err(RoleEnd::CannotPropose(why)),
             None => Ok(progressed),
         }
+    }
+
+    fn is_ready_to_serve(&self, cx: &MemberContext, now: Now) -> bool {
+        let LeadingStage::CatchingUp { pongs_due, .. } = self.stage else { return false };
+        let awaits_successor =
+            cx.node.is_disk_full() && now.mono < pongs_due && awaits_pong(&self.leader.successors(now.mono));
+        !cx.node.is_behind() && !awaits_successor
     }
 
     /// Passes two things to the node: the last time at which a quorum confirmed this leader, and how current
@@ -467,7 +476,7 @@ impl Leading {
     ) -> Result<(), RoleEnd> {
         // Requests are validated against the tree, so they must wait until it contains the whole history.
         // `begin_service` replays them in order.
-        if let LeadingStage::CatchingUp { requests } = &mut self.stage
+        if let LeadingStage::CatchingUp { requests, .. } = &mut self.stage
             && matches!(output, LeaderOutput::Request { .. } | LeaderOutput::Revalidate { .. })
         {
             requests.push(output);
@@ -537,11 +546,13 @@ impl Leading {
         // epoch that a quorum reports to it.
         let vote = Vote { leader: cx.config.me, peer_epoch: i64::from(self.leader.epoch()), ..self.vote };
         cx.election.settle(PeerState::Leading, vote);
-        self.stage = LeadingStage::CatchingUp { requests: Vec::new() };
+        let pongs_due = now.mono + AWAITED_PINGS * cx.timing.ping_interval;
+        self.stage = LeadingStage::CatchingUp { requests: Vec::new(), pongs_due };
         // A node that kept its clients connected has not applied the uncommitted end of its log. Those
         // transactions are committed now, so it can apply them.
         cx.node.release_hold(now);
-        if cx.node.is_behind() { Ok(()) } else { self.begin_service(cx, now) }
+        // A leader with a full disk may hand over at once, which it must not do while outputs are pending.
+        if cx.node.is_behind() || cx.node.is_disk_full() { Ok(()) } else { self.begin_service(cx, now) }
     }
 
     /// Starts to accept requests. Called once the tree contains the whole history, so that requests can be
@@ -573,107 +584,20 @@ impl Leading {
             .map_or(RoleChangeReason::Established, RoleChangeReason::EstablishedWithout);
         report(cx, epoch, cx.config.leader_serves, why);
         self.report_synced_followers(cx);
-        if let LeadingStage::CatchingUp { requests } =
+        let LeadingStage::CatchingUp { requests, .. } =
             std::mem::replace(&mut self.stage, LeadingStage::Serving)
-        {
-            for request in requests {
-                self.handle_output(request, cx, now)?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Transferring the leadership.
-impl Leading {
-    /// Pauses writes and starts a leadership transfer. The ZAB leader reports the outcome later, as one of
-    /// its outputs.
-    pub(crate) fn hand_over(&mut self, to: Option<ServerId>, now: Now) -> Result<(), HandOverRefusal> {
-        self.leader.hand_over(to, now.wall_ms, now.mono)
-    }
-
-    /// Starts a transfer to the follower that `succession` chooses, if any. Returns whether it did so.
-    pub(crate) fn seek_successor(&mut self, succession: &mut Succession, now: Now) -> bool {
-        if self.serving_epoch().is_none() || self.leader.is_paused() {
-            return false;
-        }
-        let successor = succession.begin_attempt(&self.leader.successors(now.mono), now.mono);
-        successor.is_some() && self.hand_over(successor, now).is_ok()
-    }
-
-    /// Starts a transfer before the first proposal if the tree differed from ZooKeeper's last digest. The successor's
-    /// digests then repair this tree if it is wrong, instead of this one replacing the others.
-    ///
-    /// This ends the doubt. If the whole quorum has it, the fault was ZooKeeper's, and no follower would do better.
-    ///
-    /// A successor whose own tree has matched proposes its digest at once. If it waited for a client's write, its
-    /// predecessor could win another election first, with the same tree but without the doubt.
-    fn settle_doubt(&mut self, cx: &mut MemberContext, now: Now) {
-        match cx.node.tree_check() {
-            TreeCheck::InDoubt => {
-                cx.node.set_tree_check(TreeCheck::Undecided);
-                let undoubted = &self.leader.synced() - &cx.history.voters().with_trees_in_doubt();
-                // A successor in doubt would pass the leadership back to this member, which then keeps it.
-                let is_candidate = |member| undoubted.contains(&member) || mutant::on("doubted-successor");
-                if self.leader.hand_over_among(is_candidate, now.wall_ms, now.mono).is_ok()
-                    && let LeadingStage::CatchingUp { requests } = &mut self.stage
-                {
-                    self.leader.hold_back(std::mem::take(requests));
-                }
-            }
-            TreeCheck::Confirmed if cx.history.lineage().may_end_in_doubt() => cx.node.propose_digest(now),
-            TreeCheck::Confirmed | TreeCheck::Undecided => {}
-        }
-    }
-
-    /// After a site promotion, clients may have seen zxids from the old site that never reached this one. A server
-    /// rejects a client that has seen a higher zxid than its own. A generation therefore starts with an empty
-    /// transaction, whose zxid is higher than any from the old site. Returns whether that was proposed now.
-    ///
-    /// It waits for a transfer, which writes such a transaction itself unless it fails, and for a request that is
-    /// partly admitted, which has the next zxid.
-    fn start_generation(&mut self, cx: &mut MemberContext, now: Now) -> bool {
-        let is_due = self.must_start_generation && !self.leader.is_paused() && !cx.node.is_admitting();
-        if is_due {
-            self.must_start_generation = false;
-            cx.node.propose_empty(now);
-        }
-        is_due
-    }
-
-    /// Advances a planned switch to the standby site, if one was requested. Returns true if the switch has
-    /// happened and the next generation has started.
-    pub(crate) fn advance_site_switch(&mut self, cx: &mut MemberContext, now: Now) -> bool {
-        let Some(sites) = cx.second_site.get_mut() else { return false };
-        let is_wanted = sites.wants_switch() && self.leader.is_serving();
-        let Some(next) = sites.generation().next().filter(|_| is_wanted) else {
-            // No switch was requested, or the request has expired. The leader stays paused only if a transfer
-            // to a follower is in progress.
-            self.leader.resume();
-            if !self.leader.is_paused() {
-                self.release_delayed_inputs(cx, now);
-            }
-            return false;
+        else {
+            return Ok(());
         };
-        // A planned switch must not lose any write. The leader stops accepting writes, waits until all
-        // proposals are committed, and then waits until a majority of the standby site has logged the last
-        // one.
-        self.leader.pause();
-        let end = HistoryPosition { epoch: self.leader.epoch(), last: self.leader.committed() };
-        let may_switch =
-            (self.leader.is_drained() && sites.may_switch(end)) || mutant::on("switch-loses-writes");
-        if may_switch {
-            sites.enter(next, now.mono);
-            // Send the replies now, because the client connections may be closed when the role ends.
-            cx.node.drain_commits(now);
+        if cx.node.is_disk_full() {
+            // The transfer must know of every proposal, because it takes the next zxid.
+            self.forward_node_outputs(cx, now);
+            if self.seek_successor(cx, now) {
+                self.leader.hold_back(requests);
+                return Ok(());
+            }
         }
-        may_switch
-    }
-
-    fn release_delayed_inputs(&mut self, cx: &mut MemberContext, now: Now) {
-        for input in self.delayed_inputs.drain(..) {
-            cx.node.handle(input, now);
-        }
+        requests.into_iter().try_for_each(|request| self.handle_output(request, cx, now))
     }
 }
 

@@ -19,7 +19,7 @@ impl Member {
             MemberPhase::Learning(learning) => learning.check(),
         }
         invariant!(
-            self.storage.state != StorageState::Failed || self.has_withdrawn(),
+            self.storage != StorageState::Failed || self.has_withdrawn(),
             "{} takes part in the ensemble although its storage has failed",
             self.cx.config.me
         );

@@ -12,7 +12,7 @@ use crate::disk::Durable;
 use crate::replica::member::role_end::RoleEnd;
 use crate::replica::member::succession::Succession;
 use crate::replica::{DiskDone, RecoveredDatabase, StorageState, TreeSource};
-use crate::types::{Now, Zxid, mutant};
+use crate::types::{Now, Zxid};
 use crate::zab::Proposal;
 use crate::zab::leader::LeaderInput;
 use crate::zab::learner::LearnerInput;
@@ -45,7 +45,7 @@ impl Member {
             DiskDone::DivergenceSaved(_) | DiskDone::Preserved(_) | DiskDone::TailSaved(_) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
-                self.storage.state = StorageState::Failed;
+                self.storage = StorageState::Failed;
                 self.cx.node.handle_storage(StorageState::Failed);
                 self.withdraw(RoleEnd::DiskError(why), now);
             }
@@ -162,9 +162,9 @@ impl Member {
     /// Reacts to the storage state reported by the disk. `waiting` is the number of operations that are
     /// waiting for disk space.
     fn storage_reported(&mut self, state: StorageState, waiting: usize, now: Now) {
-        if self.storage.state != state {
-            self.storage.state = state;
-            self.storage.succession = Succession::default();
+        if self.storage != state {
+            self.storage = state;
+            self.cx.succession = Succession::default();
             self.cx.node.handle_storage(state);
         }
         match state {
@@ -194,14 +194,13 @@ impl Member {
     /// Applies the rule of [`Succession`], and returns whether a hand-over has begun. Like an operator's transfer,
     /// it must begin while the role has no pending outputs.
     pub(super) fn hand_over_if_full(&mut self, now: Now) -> bool {
-        if self.storage.state != StorageState::Full || self.is_cut_off() || mutant::on("full-leader-stays") {
+        if self.storage != StorageState::Full || self.is_cut_off() {
             return false;
         }
-        let succession = &mut self.storage.succession;
         match &mut self.phase {
-            MemberPhase::Leading(leading) => leading.seek_successor(succession, now),
+            MemberPhase::Leading(leading) => leading.seek_successor(&mut self.cx, now),
             MemberPhase::Learning(learning) if learning.synchronized_with().is_some() => {
-                succession.record_other_leader();
+                self.cx.succession.record_other_leader();
                 false
             }
             MemberPhase::Learning(_) | MemberPhase::Electing(_) => false,

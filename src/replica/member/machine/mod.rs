@@ -71,19 +71,6 @@ impl LeaseWatch {
     }
 }
 
-/// The condition of the storage, as the disk last reported it.
-#[derive(Debug)]
-struct StorageHealth {
-    state: StorageState,
-    succession: Succession,
-}
-
-impl StorageHealth {
-    fn new() -> StorageHealth {
-        StorageHealth { state: StorageState::Good, succession: Succession::default() }
-    }
-}
-
 /// One member of an ensemble.
 ///
 /// Call [`Member::handle`] for every input, and call [`Member::timeout`] no later than the time that
@@ -93,7 +80,8 @@ pub struct Member {
     phase: MemberPhase,
     cx: MemberContext,
     masters: MasterSelector,
-    storage: StorageHealth,
+    /// The condition of the storage, as the disk last reported it.
+    storage: StorageState,
     disk_watchdog: DiskWatchdog,
     lease_watch: LeaseWatch,
 }
@@ -122,6 +110,7 @@ impl Member {
             history: HistoryGuard::new(&config, state, lineage, committed),
             stranded: StrandedLearners::new(stranded_timeout(&config, false)),
             transfer: TransferRequest::default(),
+            succession: Succession::default(),
             random: SplitMix64::new(config.seed),
             outbox: MemberOutbox::default(),
             promises,
@@ -155,7 +144,7 @@ impl Member {
             phase,
             cx,
             masters: MasterSelector::default(),
-            storage: StorageHealth::new(),
+            storage: StorageState::Good,
             disk_watchdog: disk_watch,
             lease_watch: LeaseWatch::new(Instant::default(), now.mono),
         };

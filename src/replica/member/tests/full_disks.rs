@@ -111,3 +111,27 @@ fn a_stopping_leader_prefers_a_full_disk_to_one_that_hangs() {
     cluster.settle();
     assert_eq!(cluster.servers[&3].transferred, [Ok(())]);
 }
+
+/// Makes the full member 2 win an election, and returns the results of a write that was held on each survivor.
+fn writes_held_through_an_election(full: &[i64]) -> Vec<i32> {
+    let mut cluster = Cluster::new(3, |_| {});
+    assert_eq!(cluster.elect(), 3);
+    let mut clients = [1, 2].map(|id| cluster.connect(id));
+    full.iter().for_each(|id| report_little_space(&mut cluster, *id));
+    cluster.advance(200);
+    cluster.silence(&[3]);
+    for client in &mut clients {
+        assert_eq!(cluster.create(client, &format!("/from{}", client.server)), None);
+    }
+    cluster.kill(3);
+    cluster.advance(3000);
+    let leader = cluster.elect();
+    assert_eq!(epoch(&cluster, leader), if leader == 2 { 2 } else { 3 }, "member 2 wins first");
+    clients.iter().flat_map(received).map(|(_, code)| code).collect()
+}
+
+#[test]
+fn a_full_winner_holds_writes_for_its_successor_and_refuses_them_only_without_one() {
+    assert_eq!(writes_held_through_an_election(&[2]), [0, 0]);
+    assert_eq!(writes_held_through_an_election(&[1, 2]), [crate::error::Code::SystemError.number(); 2]);
+}
