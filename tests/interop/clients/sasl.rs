@@ -1,5 +1,5 @@
 //! Tests SASL authentication of every client against both kinds of server. Oxkeeper must give the same
-//! outcome as Java ZooKeeper, or a stricter one that `security/differences.md` documents.
+//! outcome as Java ZooKeeper, or a stricter one that `docs/reference/differences.md` documents.
 //!
 //! The clients are Java 3.8.6 and 3.9.6, the C client (with Cyrus SASL), kazoo, the `zookeeper-client` crate
 //! and `oxkeeper shell`. Each uses the same credentials and options for both servers.

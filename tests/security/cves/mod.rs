@@ -57,12 +57,13 @@ fn the_generated_page_is_up_to_date() {
     assert_eq!(found, page(), "regenerate it with OXKEEPER_WRITE_DOCS=1 cargo test --test security cves::");
 }
 
-/// Every test that a page in `security/` refers to must exist.
+/// Every test that a page in `security/` or the compatibility list refers to must exist.
 #[test]
 fn every_claim_names_a_test_that_exists() {
     let mut claims = 0;
-    let pages = std::fs::read_dir(named::root().join("security")).expect("security/");
-    for page in pages.flatten().map(|e| e.path()).filter(|p| p.extension().is_some_and(|e| e == "md")) {
+    let files = std::fs::read_dir(named::root().join("security")).expect("security/");
+    let pages = files.flatten().map(|e| e.path()).filter(|p| p.extension().is_some_and(|e| e == "md"));
+    for page in pages.chain([named::root().join("docs/reference/differences.md")]) {
         let text = std::fs::read_to_string(&page).expect("a page");
         for test in named::tests_in(&text) {
             assert!(named::exists(test), "{}: there is no test {test}", page.display());

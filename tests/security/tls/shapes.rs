@@ -77,7 +77,7 @@ const REFUSED: &[(&str, &str)] = &[
 ];
 
 /// The shapes that only ZooKeeper accepts, each with a part of the message that Oxkeeper gives before it
-/// starts. Each is listed in `security/differences.md`.
+/// starts. Each is listed in `docs/reference/differences.md`.
 const ONLY_ZOOKEEPER: &[(&str, &str)] = &[
     ("sha1.pem", "signed with SHA-1"),
     ("rsa-1024.pem", "1024 bits"),
