@@ -22,7 +22,7 @@ contents() {
     echo '[The manual](docs/README.md)'
     sed -nE 's/^## /# /p; s/^\| \[([^]]+)\]\(([^)#]+)\) \|.*/- [\1](docs\/\2)/p' docs/README.md | sed 's#docs/\.\./##'
     echo '# Development'
-    for page in src/*.md CONTRIBUTING.md tests/{README,variables}.md tests/*/*.md; do
+    for page in CONTRIBUTING.md tests/{README,variables}.md tests/*/*.md; do
         echo "- [$(sed -n '1s/^# //p' "$page")]($page)"
     done
 }
@@ -62,7 +62,7 @@ broken_links() {
 mkdir "$book/pages"
 cp packaging/site/{book.toml,site.css} "$book"
 contents > "$book/pages/SUMMARY.md"
-for page in docs/upgrading.md docs/{guide,reference}/*.md security/*.md; do
+for page in docs/upgrading.md docs/{guide,reference,internals}/*.md security/*.md; do
     grep -qF "]($page)" "$book/pages/SUMMARY.md" || die "$page has no row in docs/README.md"
 done
 mapfile -t pages < <(sed -nE 's/.*\]\((.*)\)$/\1/p' "$book/pages/SUMMARY.md")

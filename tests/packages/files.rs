@@ -1,6 +1,6 @@
 //! Tests of the package contents: file lists, configuration files, man pages, shell completions and scripts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
@@ -141,10 +141,13 @@ fn the_pages_and_alerts_that_releases_link_to_are_installed() {
 }
 
 #[test]
-fn no_page_of_the_reference_replaces_one_of_the_guide_when_installed() {
-    for page in fs::read_dir(root().join("docs/reference")).expect("a directory") {
-        let twin = root().join("docs/guide").join(page.expect("a file").file_name());
-        assert!(!twin.exists(), "{}", twin.display());
+fn no_page_replaces_one_of_another_folder_when_installed() {
+    let mut names = BTreeSet::new();
+    for folder in ["docs/guide", "docs/reference", "docs/internals", "security"] {
+        for page in fs::read_dir(root().join(folder)).expect(folder) {
+            let page = page.expect("a file");
+            assert!(names.insert(page.file_name()), "{}", page.path().display());
+        }
     }
 }
 

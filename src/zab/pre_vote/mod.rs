@@ -3,7 +3,7 @@
 //! Silence does not show whether the leader has failed or the network has. Leaving a leader is expensive, and
 //! useless unless another one can be elected, so a member that hears nothing keeps its links and starts an
 //! *inquiry*: it asks the other voters for their [`Opinion`] four times per `peerSilenceMs`, until it serves
-//! again. This resembles the pre-vote of Raft. `src/design.md` lists the rules.
+//! again. This resembles the pre-vote of Raft. `docs/internals/design.md` lists the rules.
 //!
 //! Nothing here affects safety. A wrong decision either starts an election, which any member may do at any
 //! time, or keeps a role until `syncLimit` or `initLimit` ends it, as in ZooKeeper.

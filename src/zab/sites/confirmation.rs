@@ -1,6 +1,7 @@
 //! Decides for how long a voter may assume that the other site has not been promoted.
 //!
-//! The rules are numbered as in "Why the old site does not resume" in `src/design.md`, which has the argument.
+//! The rules are numbered as in "Why the old site does not resume" in `docs/internals/design.md`, which has
+//! the argument.
 //!
 //! # Invariants
 //!
