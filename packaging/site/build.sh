@@ -22,7 +22,7 @@ contents() {
     echo '[The manual](docs/README.md)'
     sed -nE 's/^## /# /p; s/^\| \[([^]]+)\]\(([^)#]+)\) \|.*/- [\1](docs\/\2)/p' docs/README.md | sed 's#docs/\.\./##'
     echo '# Development'
-    for page in CONTRIBUTING.md tests/{README,variables}.md tests/*/*.md; do
+    for page in CONTRIBUTING.md RELEASING.md tests/{README,variables}.md tests/*/*.md; do
         echo "- [$(sed -n '1s/^# //p' "$page")]($page)"
     done
 }

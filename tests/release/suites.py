@@ -62,7 +62,7 @@ JOBS = {
 }
 REQUIRED = [suite for job in JOBS.values() for suite in job]
 
-# CONTRIBUTING.md says which kind of change needs which of these.
+# RELEASING.md says which kind of change needs which of these.
 DEEP = [
     *packaged("realms", "clients", "inputs"),
     Suite("oracle-defects", Subject.SOURCES),
