@@ -4,6 +4,7 @@
 
 use super::row::*;
 
+#[allow(unreachable_pub)] // as for the handles themselves
 pub use single::*;
 
 const STORES: ConfigValueKind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);
