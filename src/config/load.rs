@@ -10,7 +10,7 @@
 //! * The result contains settings if and only if no finding is an error.
 //! * If a key is set more than once, one setting takes effect and the others are reported as overridden.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -60,6 +60,8 @@ pub struct LoadedConfig {
     pub keys: Vec<KeyReport>,
     /// JVM flags that have no effect in Oxkeeper.
     pub ignored_flags: Vec<IgnoredFlag>,
+    /// The Java agents and JMX options about which `findings` has a warning.
+    pub(crate) lost_monitoring: BTreeSet<String>,
     /// The log level from `ZOO_LOG4J_PROP`, if that variable is set.
     pub log_level: Option<String>,
     /// The parsed JAAS file, if one is configured and could be parsed.
@@ -83,6 +85,7 @@ pub fn load(request: &LoadRequest, files: &dyn ConfigFileReader) -> LoadedConfig
         configured_properties: BTreeMap::new(),
     };
     let mut collected = CollectedSettings::gather(request, files, &mut loader.out.findings);
+    loader.out.lost_monitoring = std::mem::take(&mut collected.lost_monitoring);
     if matches!(request.invocation, Invocation::File(_)) && collected.raws.is_empty() {
         // No settings could be read. Further findings, such as a missing `dataDir`, would only distract from
         // the real error.

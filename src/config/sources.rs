@@ -164,7 +164,7 @@ pub(crate) struct CollectedSettings {
     /// The monitoring options (Java agents and JMX ports) for which a warning has already been issued.
     /// `zkServer.sh` exports the variables that the shell files assign, so the same option is often seen
     /// twice.
-    reported: BTreeSet<String>,
+    pub lost_monitoring: BTreeSet<String>,
 }
 
 /// The source name that findings use for command-line arguments.
@@ -345,7 +345,7 @@ impl CollectedSettings {
     }
 
     fn warn_of_lost_monitoring(&mut self, option: &str, location: &ConfigLocation, findings: &mut Findings) {
-        if self.reported.insert(option.to_owned()) {
+        if self.lost_monitoring.insert(option.to_owned()) {
             let what =
                 format!("{option} is ignored because there is no JVM; monitoring that uses it gets no data");
             findings.warn(location, "", what, USE_PROMETHEUS);

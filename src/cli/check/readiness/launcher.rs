@@ -265,7 +265,8 @@ fn check_monitoring(
     else {
         return;
     };
-    let is_reported = loaded.findings.iter().any(|finding| finding.message.starts_with(&option));
+    // The configuration may name the same agent with arguments.
+    let is_reported = loaded.lost_monitoring.iter().any(|reported| reported.starts_with(&option));
     if !is_reported && !settings.metrics.prometheus {
         let problem = format!("ZooKeeper runs with {option}, but monitoring that uses it would get no data");
         report.add("jmx", Urgency::Advised, problem, "use the Prometheus metrics, as metrics.md describes");
@@ -356,6 +357,22 @@ mod tests {
         );
         assert_eq!(report.actions.len(), 4);
         assert!(!format!("{report:?}").contains("hunter2"));
+    }
+
+    #[test]
+    fn an_agent_is_reported_unless_the_configuration_has_a_warning_about_it() {
+        let mut process = JavaProcess::default();
+        process.options = vec!["-javaagent:/a.jar".to_owned()];
+        for (flags, expected) in [("", 1), ("-javaagent:/b.jar", 1), ("-javaagent:/a.jar", 0)] {
+            let request = LoadRequest {
+                invocation: Invocation::Arguments(vec!["2181".to_owned(), "/d".to_owned()]),
+                properties: Vec::new(),
+                environment: BTreeMap::from([("JVMFLAGS".to_owned(), flags.to_owned())]),
+            };
+            let mut report = Readiness::default();
+            check_monitoring(&process, &load(&request, &OnDisk), &Settings::default(), &mut report);
+            assert_eq!(report.actions.len(), expected, "{flags}");
+        }
     }
 
     #[test]
