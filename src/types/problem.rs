@@ -252,16 +252,25 @@ pub(crate) struct Problem {
     pub kind: ProblemKind,
     /// The description of this case. It may name files and principals, so it is only for operators.
     pub what: String,
+    /// The cause that was passed to [`Problem::caused_by`].
+    cause: Option<String>,
 }
 
 impl Problem {
     pub(crate) fn new(kind: ProblemKind, what: String) -> Problem {
-        Problem { kind, what }
+        Problem { kind, what, cause: None }
     }
 
     /// Describes the problem by its kind, followed by the cause.
     pub(crate) fn caused_by(kind: ProblemKind, cause: impl std::fmt::Display) -> Problem {
-        Problem::new(kind, format!("{}: {cause}", kind.description()))
+        let cause = cause.to_string();
+        Problem { kind, what: format!("{}: {cause}", kind.description()), cause: Some(cause) }
+    }
+
+    /// Returns the keys of a [`ProblemKind::RestartPending`], whose cause is a list of them.
+    pub(crate) fn pending_keys(&self) -> impl Iterator<Item = &str> {
+        let list = self.cause.as_deref().filter(|_| self.kind == ProblemKind::RestartPending);
+        list.into_iter().flat_map(|keys| keys.split(", "))
     }
 }
 

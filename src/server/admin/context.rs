@@ -84,6 +84,12 @@ impl AdminContext {
         all.map(|problem| ReportedProblem::new(problem.what, problem.kind.remedy())).collect()
     }
 
+    /// Returns the keys that a reload has changed, but that take effect only after a restart.
+    pub(super) fn pending_keys(&self) -> Vec<String> {
+        let recorded = problems::recorded(&self.monitor);
+        recorded.iter().flat_map(|problem| problem.pending_keys()).map(str::to_owned).collect()
+    }
+
     /// Returns the audit log, if auditing is enabled.
     pub(super) fn audit(&self) -> Option<&Auditor> {
         self.audit.as_ref()

@@ -15,7 +15,6 @@ use crate::net::election::{Inquiries, InquiryError};
 use crate::net::peering::PeerAuth;
 use crate::net::peering::auth::PeerAuthError;
 use crate::types::ServerId;
-use crate::types::problem::ProblemKind;
 use crate::types::text::escape;
 
 /// An inquiry has a short timeout, which a slow KDC can exceed until the tickets have arrived.
@@ -106,9 +105,7 @@ impl Endpoint {
     pub(super) async fn pending_keys(&self, member: &ConfiguredMember) -> Vec<String> {
         let answer = self.ask_status(member).await.unwrap_or_default();
         let Ok(ConsoleResponse::Status(report)) = serde_json::from_slice(&answer) else { return Vec::new() };
-        let prefix = format!("{}: ", ProblemKind::RestartPending.description());
-        let lists = report.problems.iter().filter_map(|problem| problem.what.strip_prefix(&prefix));
-        lists.flat_map(|keys| keys.split(", ")).map(str::to_owned).collect()
+        report.into_pending_keys()
     }
 
     async fn ask_status(&self, member: &ConfiguredMember) -> Result<Vec<u8>, HandshakeError> {
