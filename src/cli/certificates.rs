@@ -4,11 +4,13 @@
 //! These are the same warnings that the server logs at startup. Problems that prevent startup are not handled
 //! here, because `check` has already reported them as errors.
 
+use std::path::Path;
+
 use crate::config::report::KeyReport;
 use crate::config::settings::{Settings, TlsSide};
 use crate::config::{ConfigLocation, LoadedConfig};
 use crate::tls::material::Material;
-use crate::tls::notice::TlsNotice;
+use crate::tls::notice::{NoticeSubject, TlsNotice};
 use crate::tls::quorum::QuorumTls;
 
 /// Adds the warnings about the key and trust stores of the TLS ports.
@@ -17,11 +19,10 @@ pub(crate) fn check(loaded: &mut LoadedConfig) {
     let mut reported = Vec::new();
     for (prefix, notice) in notices(settings) {
         if !reported.contains(&notice) {
-            let text = notice.to_string();
-            let (location, key) = key_for_notice(&loaded.keys, prefix, &text);
-            let text = text.strip_prefix(&format!("{key}: ")).unwrap_or(&text).to_owned();
+            let (location, key) = key_for_notice(&loaded.keys, prefix, &notice.subject());
+            let text = notice.text_under(&key);
             match notice {
-                TlsNotice::MissingList { .. } | TlsNotice::MembersNeedRoot(_) => {
+                TlsNotice::MissingList(_) | TlsNotice::MembersNeedRoot(_) => {
                     loaded.findings.error(&location, &key, text, "")
                 }
                 TlsNotice::Warning(_) | TlsNotice::DroppedRoot(_) => {
@@ -53,14 +54,18 @@ fn notices_of_side(side: &TlsSide, prefix: &'static str) -> Vec<(&'static str, T
 
 /// Returns the location and name of the configuration key that a warning is reported against.
 ///
-/// This is the key whose value is a path that the warning mentions, or whose name begins the warning. If there is
-/// no such key, it is the `keyStore.location` key with the given prefix.
-fn key_for_notice(keys: &[KeyReport], prefix: &str, notice: &str) -> (ConfigLocation, String) {
+/// This is the key that the subject names, or whose value is the subject's absolute path. If there is no such key,
+/// it is the `keyStore.location` key with the given prefix.
+fn key_for_notice(keys: &[KeyReport], prefix: &str, subject: &NoticeSubject) -> (ConfigLocation, String) {
     let of_side = || keys.iter().filter(|key| key.key.starts_with(prefix));
-    let by_file = of_side().find(|key| key.value.starts_with('/') && notice.contains(key.value.as_str()));
-    let by_name = || keys.iter().find(|key| notice.starts_with(&format!("{}:", key.key)));
+    let named = match subject {
+        NoticeSubject::File(file) => {
+            of_side().find(|key| file.is_absolute() && Path::new(&key.value) == file)
+        }
+        NoticeSubject::Setting(name) => keys.iter().find(|key| key.key == *name),
+    };
     let store = || of_side().find(|key| key.key.ends_with("keyStore.location"));
-    match by_file.or_else(by_name).or_else(store) {
+    match named.or_else(store) {
         Some(key) => (ConfigLocation { source: key.source.clone(), line: key.line }, key.key.clone()),
         None => (ConfigLocation::whole("start"), String::new()),
     }
@@ -74,6 +79,23 @@ mod tests {
 
     use super::*;
     use crate::cli::configuration::ConfigArgs;
+
+    #[test]
+    fn a_notice_is_reported_at_the_key_of_its_subject() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("zoo.cfg");
+        let zoo = "dataDir=/d\nclientPort=2181\nssl.keyStore.location=/tls/store\n\
+                   ssl.trustStore.location=/tls/store.trusted\nssl.crlPath=/tls/lists\n";
+        fs::write(&file, zoo).unwrap();
+        let loaded = ConfigArgs { config: vec![file.into()], property: Vec::new() }.load();
+        for (subject, expected) in [
+            (NoticeSubject::File("/tls/store.trusted".into()), "ssl.trustStore.location"),
+            (NoticeSubject::Setting("ssl.crlPath".to_owned()), "ssl.crlPath"),
+            (NoticeSubject::Setting("ssl.keyStore".to_owned()), "ssl.keyStore.location"),
+        ] {
+            assert_eq!(key_for_notice(&loaded.keys, "ssl.", &subject).1, expected);
+        }
+    }
 
     /// Uses certificates like those in ZooKeeper's own guide: each has its host name as the common name, and
     /// every server trusts all of them.

@@ -16,6 +16,7 @@ use rustls::{SignatureScheme, SupportedCipherSuite};
 
 use super::certificate::{Certificate, KeyUsage};
 use super::error::TlsError;
+use super::notice::TlsWarning;
 use super::purpose::Purpose;
 use super::signature::split_public_key;
 use super::store::{self, BadStore, KeyEntry};
@@ -74,7 +75,10 @@ impl OwnKeys {
     /// # Errors
     ///
     /// Returns an error if the store cannot be read or has no usable key.
-    pub(super) fn load(settings: &TlsStoreSettings, notices: &mut Vec<String>) -> Result<OwnKeys, TlsError> {
+    pub(super) fn load(
+        settings: &TlsStoreSettings,
+        notices: &mut Vec<TlsWarning>,
+    ) -> Result<OwnKeys, TlsError> {
         let Some(file) = &settings.location else { return Ok(OwnKeys::default()) };
         let entries = store::load(settings, file)?;
         let mut keys = Vec::new();
@@ -94,7 +98,7 @@ impl OwnKeys {
         }
         let skipped = errors.iter().map(|error| format!("{}; only the other keys are used", error.problem));
         let warnings = skipped.chain(keys.iter().flat_map(|key| warnings(key)));
-        notices.extend(warnings.map(|warning| format!("{}: {warning}", file.display())));
+        notices.extend(warnings.map(|warning| TlsWarning::about_file(file, warning)));
         Ok(OwnKeys { keys, certificates: entries.trusted })
     }
 

@@ -17,7 +17,7 @@ use super::engine::Engine;
 use super::error::TlsError;
 use super::expiry::{self, ListFreshness, ListStatus};
 use super::keys::OwnKeys;
-use super::notice::{DroppedRoot, TlsNotice};
+use super::notice::{DroppedRoot, TlsNotice, TlsWarning};
 use super::purpose::Purpose;
 use super::revocation::Revocations;
 use super::store;
@@ -103,28 +103,37 @@ impl Material {
             |ca: &Certificate<'_>| ca.is_ca() && now <= ca.not_after && lists.has_only_other_keys_list(ca);
         let names: BTreeSet<_> =
             self.known_certificates().filter(is_uncovered).map(|ca| ca.display_name()).collect();
-        names.into_iter().map(|ca| TlsNotice::MissingList { prefix: prefix.to_owned(), ca }).collect()
+        let notice = |ca| {
+            let text = format!(
+                "one key of the CA {ca} has no revocation list, so the certificates that it has signed are \
+                 refused; add that key's list, or reissue them and remove that key's certificate"
+            );
+            TlsNotice::MissingList(TlsWarning::about_setting(format!("{prefix}crlPath"), text))
+        };
+        names.into_iter().map(notice).collect()
     }
 
-    fn revocation_notices(&self, prefix: &str, now: i64) -> Vec<String> {
+    fn revocation_notices(&self, prefix: &str, now: i64) -> Vec<TlsWarning> {
         let algorithms = self.engine.provider.signature_verification_algorithms;
         let lists = Revocations::new(&self.crls, &self.trusted, algorithms);
         let notice = |name| {
-            format!(
-                "{prefix}trustStore: the CA {name} is revoked, but remains trusted while it is in this store; remove it"
-            )
+            let text =
+                format!("the CA {name} is revoked, but remains trusted while it is in this store; remove it");
+            TlsWarning::about_setting(format!("{prefix}trustStore"), text)
         };
         lists.iter().flat_map(|lists| lists.revoked_anchors(&self.trusted, now)).map(notice).collect()
     }
 
-    fn expiry_notices(&self, prefix: &str, now: i64) -> Vec<String> {
+    fn expiry_notices(&self, prefix: &str, now: i64) -> Vec<TlsWarning> {
         let lists = ListStatus::of_all(&self.crls, now);
         let stale = lists.iter().filter(|list| list.freshness != ListFreshness::Current);
         let issuer = self.limiting_issuer().filter(|issuer| issuer.not_after < now).map(|issuer| {
             let name = issuer.display_name();
-            format!("{prefix}keyStore: the intermediate certificate {name} has expired; replace it")
+            let text = format!("the intermediate certificate {name} has expired; replace it");
+            TlsWarning::about_setting(format!("{prefix}keyStore"), text)
         });
-        stale.map(|list| format!("{prefix}crlPath: {list}; {}", ListStatus::REMEDY)).chain(issuer).collect()
+        let texts = stale.map(|list| format!("{list}; {}", ListStatus::REMEDY));
+        texts.map(|text| TlsWarning::about_setting(format!("{prefix}crlPath"), text)).chain(issuer).collect()
     }
 
     /// Returns the certificate whose expiry ends the chain that is presented on incoming connections.
@@ -183,7 +192,7 @@ fn check_revocation_settings(side: &TlsSide, prefix: &str) -> Result<(), TlsErro
 /// trust store is configured. Warnings are appended to `notices` and `dropped`.
 fn load_trust_store(
     store: &TlsStoreSettings,
-    notices: &mut Vec<String>,
+    notices: &mut Vec<TlsWarning>,
     dropped: &mut Vec<DroppedRoot>,
 ) -> Result<(RootCertStore, Vec<Vec<u8>>), TlsError> {
     let mut roots = RootCertStore::empty();
@@ -197,24 +206,24 @@ fn load_trust_store(
         trusted.extend(missing);
     }
     let names = parse_all(key_roots.as_slice()).map(|root| root.display_name());
-    dropped.extend(names.map(|ca| DroppedRoot { file: file.display().to_string(), ca }));
+    dropped.extend(names.map(|ca| DroppedRoot { file: file.clone(), ca }));
     for der in &trusted {
         if let Some(weak) = Certificate::read(der).ok().and_then(|certificate| weak::check_key(&certificate))
         {
             let remedy = "certificates signed with this key are rejected; reissue them from a CA with an EC key \
                  or an RSA key of at least 2048 bits";
-            notices.push(format!("{}: {weak}: {remedy}", file.display()));
+            notices.push(TlsWarning::about_file(file, format!("{weak}: {remedy}")));
         }
         if roots.add(CertificateDer::from(der.clone())).is_err() {
-            notices.push(format!("{}: has a malformed certificate; remove it", file.display()));
+            notices.push(TlsWarning::about_file(file, "has a malformed certificate; remove it"));
         }
     }
     notices.extend(expired_peers(&trusted).into_iter().map(|name| {
-        format!(
-            "{}: the certificate {name} has expired, so its owner is refused, although ZooKeeper would \
-             accept it; renew it, or remove it if it is no longer used",
-            file.display()
-        )
+        let text = format!(
+            "the certificate {name} has expired, so its owner is refused, although ZooKeeper would accept it; \
+             renew it, or remove it if it is no longer used"
+        );
+        TlsWarning::about_file(file, text)
     }));
     if roots.is_empty() {
         let remedy = "add the CA certificates to it (with keytool -importcert, or as PEM)";

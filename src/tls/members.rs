@@ -14,7 +14,7 @@ use super::certificate::Certificate;
 use super::error::TlsError;
 use super::hosts::{self, describe_hosts, server_name};
 use super::material::Material;
-use super::notice::TlsNotice;
+use super::notice::{TlsNotice, TlsWarning};
 use super::purpose::Purpose;
 use super::refusal;
 use super::trust::Trust;
@@ -32,25 +32,27 @@ pub(crate) fn certificate_warnings(
     ensemble: &Ensemble,
     me: Option<u64>,
     side: &TlsSide,
-) -> Result<Vec<String>, TlsError> {
+) -> Result<Vec<TlsWarning>, TlsError> {
     let material = Material::load(side, "ssl.quorum.")?;
     let Some(own) = material.certified_key.as_ref().filter(|_| !material.roots.is_empty()) else {
         return Ok(Vec::new());
     };
     let trust = Trust::new(&material)?;
-    let file = side.key_store.location.as_ref().map_or_else(String::new, |file| file.display().to_string());
+    let file = side.key_store.location.clone().unwrap_or_default();
     if let Some(why) = rejection_reason(&material, &trust, purposes(side), clock::wall_ms() / 1000) {
-        return Ok(vec![format!(
-            "{file}: {why}: members that use the same trust store will reject this server's \
-             certificate, so no quorum can form"
-        )]);
+        let text = format!(
+            "{why}: members that use the same trust store will reject this server's certificate, so no quorum \
+             can form"
+        );
+        return Ok(vec![TlsWarning::about_file(&file, text)]);
     }
     if !side.hostname_verification {
         return Ok(Vec::new());
     }
     let allowed = hosts::parse_server_names(&side.allowed_names, "ssl.quorum.allowedNames")?;
     let members = HostCheck { ensemble, me, allowed, trust: &trust };
-    Ok(members.mismatch_warning(&own.cert, &material).into_iter().collect())
+    let mismatch = members.mismatch_warning(&own.cert, &material);
+    Ok(mismatch.into_iter().map(|text| TlsWarning::about_setting("ssl.quorum", text)).collect())
 }
 
 /// Turns the notice of a dropped root into an error if the members need that root.
@@ -192,8 +194,7 @@ impl HostCheck<'_> {
             self.hosts(self.me).next().filter(|_| !own_fits).unwrap_or("any host in the server.N lines");
         let names: Vec<String> = wrong.iter().flat_map(|der| listable_name(der)).collect();
         let what = format!(
-            "ssl.quorum: the certificate of {} is for {}, not for {host}, so members that do not share \
-             its key will reject it",
+            "the certificate of {} is for {}, not for {host}, so members that do not share its key will reject it",
             Certificate::read(first)
                 .map_or_else(|_| "a member".to_owned(), |certificate| certificate.display_name()),
             describe_hosts(first),
@@ -294,7 +295,12 @@ mod tests {
         side.key_store.location = Some(dir.path().join("own.pem"));
         side.trust_store.location = Some(dir.path().join("ca.pem"));
         side.allowed_names = allowed.iter().map(|name| (*name).to_owned()).collect();
-        certificate_warnings(&ensemble(&[host, "zk2.example", "zk3.example"]), Some(1), &side).unwrap()
+        warning_texts(&[host, "zk2.example", "zk3.example"], 1, &side)
+    }
+
+    fn warning_texts(hosts: &[&str], me: u64, side: &TlsSide) -> Vec<String> {
+        let warnings = certificate_warnings(&ensemble(hosts), Some(me), side).unwrap();
+        warnings.iter().map(ToString::to_string).collect()
     }
 
     fn ensemble(hosts: &[&str]) -> Ensemble {
@@ -360,7 +366,7 @@ mod tests {
         let mut side = Settings::default().tls.quorum;
         side.key_store.location = Some(dir.path().join("own.pem"));
         side.trust_store.location = Some(dir.path().join("all.pem"));
-        let warnings_for = |hosts: &[&str]| certificate_warnings(&ensemble(hosts), Some(3), &side).unwrap();
+        let warnings_for = |hosts: &[&str]| warning_texts(hosts, 3, &side);
         assert_eq!(warnings_for(&["zk1.example", "zk2.example", "zk3.example"]), Vec::<String>::new());
         let warned = warnings_for(&["zk1", "zk2", "zk3"]);
         let line = "ssl.quorum.allowedNames=zk3.example,zk1.example,zk2.example";

@@ -1,15 +1,15 @@
 //! What an operator should know about TLS files with which the server can nevertheless start.
 
+use std::fmt;
+use std::path::{Path, PathBuf};
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TlsNotice {
     #[error("{0}")]
-    Warning(String),
-    /// Only another key of the CA has a revocation list. `prefix` is that of the settings, such as `ssl.`.
-    #[error(
-        "{prefix}crlPath: one key of the CA {ca} has no revocation list, so the certificates that it has signed \
-         are refused; add that key's list, or reissue them and remove that key's certificate"
-    )]
-    MissingList { prefix: String, ca: String },
+    Warning(TlsWarning),
+    /// Only another key of a CA has a revocation list.
+    #[error("{0}")]
+    MissingList(TlsWarning),
     #[error("{0}")]
     DroppedRoot(DroppedRoot),
     #[error(
@@ -19,6 +19,61 @@ pub(crate) enum TlsNotice {
     MembersNeedRoot(DroppedRoot),
 }
 
+impl TlsNotice {
+    pub(crate) fn subject(&self) -> NoticeSubject {
+        match self {
+            TlsNotice::Warning(warning) | TlsNotice::MissingList(warning) => warning.subject.clone(),
+            TlsNotice::DroppedRoot(root) | TlsNotice::MembersNeedRoot(root) => {
+                NoticeSubject::File(root.file.clone())
+            }
+        }
+    }
+
+    /// Returns the text for a report that already names `key`.
+    pub(crate) fn text_under(&self, key: &str) -> String {
+        match self {
+            TlsNotice::Warning(warning) | TlsNotice::MissingList(warning) if matches!(&warning.subject, NoticeSubject::Setting(name) if name == key) => {
+                warning.text.clone()
+            }
+            _ => self.to_string(),
+        }
+    }
+}
+
+/// The part of the configuration that a notice is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum NoticeSubject {
+    File(PathBuf),
+    /// A key, or the common prefix of several, such as `ssl.trustStore`.
+    Setting(String),
+}
+
+/// A warning, which is displayed after the name of its subject.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TlsWarning {
+    subject: NoticeSubject,
+    text: String,
+}
+
+impl TlsWarning {
+    pub(super) fn about_file(file: &Path, text: impl Into<String>) -> TlsWarning {
+        TlsWarning { subject: NoticeSubject::File(file.to_owned()), text: text.into() }
+    }
+
+    pub(super) fn about_setting(name: impl Into<String>, text: impl Into<String>) -> TlsWarning {
+        TlsWarning { subject: NoticeSubject::Setting(name.into()), text: text.into() }
+    }
+}
+
+impl fmt::Display for TlsWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.subject {
+            NoticeSubject::File(file) => write!(f, "{}: {}", file.display(), self.text),
+            NoticeSubject::Setting(name) => write!(f, "{name}: {}", self.text),
+        }
+    }
+}
+
 /// A root that is in a trust store only as part of a key's chain.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -26,6 +81,6 @@ pub(crate) enum TlsNotice {
      accept all of its certificates, run: keytool -importcert -alias key-root -file ROOT.pem -keystore {file}"
 )]
 pub(crate) struct DroppedRoot {
-    pub file: String,
+    pub file: PathBuf,
     pub ca: String,
 }

@@ -34,7 +34,7 @@ use super::client::ClientTls;
 use super::error::TlsError;
 use super::hosts::server_name;
 use super::members::{self, LapseDetector};
-use super::notice::TlsNotice;
+use super::notice::{TlsNotice, TlsWarning};
 use super::renewal::{Audience, ReloadOutcome};
 use super::revocable::Revocable;
 use super::server::{ServerTls, TlsRole, X509Identity};
@@ -49,22 +49,25 @@ use crate::config::settings::Settings;
 ///
 /// Returns an error if this member has such a host, and members check each other's certificates against their
 /// hosts. Another member's host is never an error, so that one mistyped line cannot stop the ensemble.
-fn malformed_hosts(settings: &Settings) -> Result<Vec<String>, TlsError> {
+fn malformed_hosts(settings: &Settings) -> Result<Vec<TlsWarning>, TlsError> {
     let side = &settings.tls.quorum;
     let is_checked = side.hostname_verification && side.client_hostname_verification;
     let members = settings.quorum.ensemble.members.iter();
     let hosts = members.flat_map(|(id, member)| member.addresses.iter().map(move |a| (*id, &a.host)));
     let mut warnings = Vec::new();
     for (id, host) in hosts.filter(|(_, host)| server_name(host).is_none()) {
+        let key = format!("server.{id}");
         let problem = format!(
-            "server.{id}: {} is neither a DNS name nor an IP address in standard form, so no certificate can \
-             name it",
+            "{} is neither a DNS name nor an IP address in standard form, so no certificate can name it",
             host.escape_debug()
         );
         if is_checked && settings.quorum.my_id == Some(id) {
-            return Err(TlsError::config(problem, format!("correct server.{id} on every member")));
+            return Err(TlsError::config(
+                format!("{key}: {problem}"),
+                format!("correct {key} on every member"),
+            ));
         }
-        warnings.push(format!("{problem}; correct or remove server.{id}"));
+        warnings.push(TlsWarning::about_setting(&key, format!("{problem}; correct or remove {key}")));
     }
     Ok(warnings)
 }
@@ -283,7 +286,7 @@ mod tests {
     fn a_malformed_host_is_reported_and_left_out() {
         let mut settings = Settings::default();
         settings.quorum.ensemble = Ensemble::parse("server.1=zk1:1:2\nserver.2=zk 2:1:2", false).unwrap();
-        let warnings = malformed_hosts(&settings).unwrap();
+        let warnings: Vec<_> = malformed_hosts(&settings).unwrap().iter().map(ToString::to_string).collect();
         assert!(matches!(&warnings[..], [only] if only.starts_with("server.2: zk 2 is")), "{warnings:?}");
 
         let side = &mut settings.tls.quorum;

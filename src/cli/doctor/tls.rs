@@ -99,7 +99,7 @@ fn check_members(settings: &Settings, report: &mut DoctorReport) {
         for warning in
             certificate_warnings(&quorum.ensemble, quorum.my_id, &settings.tls.quorum).unwrap_or_default()
         {
-            report.add_finding(Finding::warning(Doc::TlsMembers, warning));
+            report.add_finding(Finding::warning(Doc::TlsMembers, warning.to_string()));
         }
     }
 }
