@@ -153,8 +153,8 @@ fn bodies_are_whole_or_streamed_and_unwanted_ones_are_not_read() {
     broken.write_all(b"POST /streamed HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nabc").expect("sent");
     broken.shutdown(Shutdown::Write).expect("half closed");
     let mut all = String::new();
-    let _ = broken.read_to_string(&mut all);
-    assert!(!all.contains("3 true"), "a truncated body must not be treated as complete: {all}");
+    broken.read_to_string(&mut all).expect("an answer, after which the server closes the connection");
+    assert!(all.ends_with("127.0.0.1 3 false\n"), "the handler must get an error after three bytes: {all}");
     let mut expecting = port.connect();
     expecting
         .write_all(
