@@ -55,23 +55,59 @@ fn truncated_or_altered_archives_are_rejected() {
         assert!(out.status.success(), "{}: {why}", recorded.display());
         let whole = out.stdout;
         verify_archive(&whole).unwrap_or_else(|e| panic!("{}: {e}", recorded.display()));
+        let layout = ArchiveLayout::of(&whole);
         for cut in (0..whole.len()).step_by(512).chain((0..whole.len()).step_by(331)) {
-            assert_rejected(&whole[..cut], &format!("{} cut at {cut}", recorded.display()));
+            assert_rejected(
+                &whole[..cut],
+                layout.member_at(cut),
+                &format!("{} cut at {cut}", recorded.display()),
+            );
         }
         for at in (0..whole.len()).step_by(97) {
             let mut bad = whole.clone();
             bad[at] ^= 1 << (at % 8);
-            assert_rejected(&bad, &format!("{} altered at {at}", recorded.display()));
+            let member =
+                if at < layout.end + TAR_BLOCK { layout.member_at(at) } else { "the end-of-archive marker" };
+            assert_rejected(&bad, member, &format!("{} altered at {at}", recorded.display()));
             checked += 1;
         }
     }
     assert!(checked > 500, "{checked}");
 }
 
-/// Asserts that the archive is rejected with an error that names the damaged archive member.
-fn assert_rejected(bytes: &[u8], what: &str) {
+const TAR_BLOCK: usize = 512;
+
+/// The positions of the members in an intact tar archive.
+struct ArchiveLayout {
+    /// The offset of each member's contents, and its name.
+    members: Vec<(usize, String)>,
+    /// The offset of the two empty blocks that end the archive. A reader takes the first of them for a header.
+    end: usize,
+}
+
+impl ArchiveLayout {
+    fn of(bytes: &[u8]) -> ArchiveLayout {
+        let mut members = Vec::new();
+        for entry in tar::Archive::new(bytes).entries().unwrap() {
+            let entry = entry.unwrap();
+            let offset = usize::try_from(entry.raw_file_position()).unwrap();
+            members.push((offset, entry.path().unwrap().display().to_string()));
+        }
+        ArchiveLayout { members, end: bytes.len() - 2 * TAR_BLOCK }
+    }
+
+    /// Returns the name under which damage at `offset` is reported. The name in a damaged header cannot be
+    /// trusted, so such a header is reported with the member before it.
+    fn member_at(&self, offset: usize) -> &str {
+        let member = self.members.iter().rfind(|(start, _)| *start <= offset);
+        member.map_or("the first header", |(_, name)| name)
+    }
+}
+
+/// Asserts that the archive is rejected with an error that names `member`.
+fn assert_rejected(bytes: &[u8], member: &str, what: &str) {
     match verify_archive(bytes) {
-        Err(CommandError::Archive(flaw)) => assert!(!flaw.member.is_empty(), "{what}"),
+        Err(CommandError::Archive(flaw)) => assert_eq!(flaw.member, member, "{what}: {flaw:?}"),
         other => panic!("{what}: {other:?}"),
     }
 }
