@@ -10,6 +10,7 @@
 mod cases;
 mod clients;
 mod comparison;
+mod conditions;
 mod defects;
 mod draw;
 mod ensemble;

@@ -4,8 +4,8 @@ use std::fs;
 
 use crate::comparison::Comparison;
 use crate::judge::Figure;
-use crate::release::Variant;
-use crate::{Result, report};
+use crate::release::{Release, Variant};
+use crate::{Result, conditions, report};
 
 const PAGE: &str = "docs/reference/failover.md";
 const TABLE_START: &str = "| Fault |";
@@ -50,10 +50,11 @@ pub fn update(comparisons: &[Comparison]) -> Result<()> {
         table += &report::row(&cells);
     }
     let source = format!(
-        "{SOURCE_START} `make faults` with Oxkeeper {}, on a machine with {} processors.\n\
+        "{SOURCE_START} `make faults` with Oxkeeper {} on {}.\nThe machine had {}.\n\
          Each is a single run, unless plus signs join several.",
-        env!("CARGO_PKG_VERSION"),
-        std::thread::available_parallelism()?
+        Release::Tested.version(),
+        conditions::date(),
+        conditions::machine()
     );
     let page = replace_block(&fs::read_to_string(PAGE)?, TABLE_START, table.trim_end())?;
     Ok(fs::write(PAGE, replace_block(&page, SOURCE_START, &source)?)?)

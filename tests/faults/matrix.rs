@@ -10,7 +10,7 @@ use crate::release::Variant;
 use crate::self_comparison::{self, SelfComparison};
 use crate::support::size;
 use crate::support::skip;
-use crate::{Result, defects, manual, report, run, store, zookeeper};
+use crate::{Result, conditions, defects, manual, report, run, store, zookeeper};
 
 /// Cases whose figures depend on races.
 const NOISY_CASES: &str = "seed-28,raised-silence-6,seed-24,one-way-loss.3";
@@ -50,7 +50,7 @@ fn check_build(cases: &[Case], scope: Scope) -> Result<()> {
 
 fn check_noise(cases: &[Case], scope: Scope) -> Result<()> {
     let comparisons = compare_all(cases, scope, SelfComparison::of)?;
-    publish("noise.md", &self_comparison::table(&comparisons))?;
+    publish("noise.md", &format!("{}\n\n{}", conditions::list(), self_comparison::table(&comparisons)))?;
     let failed = comparisons.iter().filter(|comparison| comparison.fails_too_often());
     let names: Vec<String> = failed.map(|comparison| comparison.case.name()).collect();
     assert!(names.is_empty(), "the control fails against itself too often in {}", names.join(","));

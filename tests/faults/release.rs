@@ -8,7 +8,7 @@ use std::sync::Mutex;
 use std::{env, fs};
 
 use crate::support::{Kind, Spec, ox};
-use crate::{Result, zookeeper};
+use crate::{Result, output_of, zookeeper};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Release {
@@ -46,6 +46,14 @@ impl Release {
             Release::Previous => "OXKEEPER_PREVIOUS_BINARY",
         };
         Ok(env::var_os(variable).ok_or(format!("{variable} is not set; use `make faults`"))?.into())
+    }
+
+    /// Returns the version and the commit that an Oxkeeper binary reports, such as `0.7.0-0123456789`.
+    pub fn version(self) -> String {
+        let printed = self.program().and_then(|program| output_of(Command::new(program).arg("--version")));
+        let printed = printed.unwrap_or_default();
+        let version = printed.split_once("-oxkeeper-").and_then(|(_, rest)| rest.split_whitespace().next());
+        version.unwrap_or("of an unknown version").to_owned()
     }
 
     /// Identifies the program by its content, so that its results remain valid when it becomes a control.

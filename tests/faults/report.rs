@@ -2,13 +2,12 @@
 
 use crate::cases::{Case, Origin};
 use crate::comparison::{Comparison, Verdict};
+use crate::conditions;
 use crate::exceptions::EXCEPTIONS;
 use crate::judge::{self, Figure, Problem};
 use crate::release::{Release, Variant};
 
-const INTRODUCTION: &str = "# Results of `make faults`
-
-Each cell shows the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds. The runs of a
+const INTRODUCTION: &str = "Each cell shows the tested ensemble / ZooKeeper 3.9.6 / the previous release. Times are in seconds. The runs of a
 repeated case are joined by plus signs.
 A dash marks a control that was not run because it could not change the verdict. The
 [README](README.md) explains the figures and the results.
@@ -21,8 +20,9 @@ pub fn page(comparisons: &[Comparison]) -> String {
         [Verdict::Passed, Verdict::Excused, Verdict::WithinNoise, Verdict::Failed]
             .map(|verdict| comparisons.iter().filter(|comparison| comparison.verdict() == verdict).count());
     let mut page = format!(
-        "{INTRODUCTION}\n\nOf {} cases, {passed} passed, {excused} were excused, {noisy} differed \
-         within the noise, and {failed} failed.\n\n",
+        "# Results of `make faults`\n\n{}\n\n{INTRODUCTION}\n\nOf {} cases, {passed} passed, {excused} were \
+         excused, {noisy} differed within the noise, and {failed} failed.\n\n",
+        conditions::list(),
         comparisons.len()
     );
     page +=
