@@ -4,18 +4,23 @@ tests/faults/README.md describes the cases. Needs root.
 """
 
 import argparse
+import os
+import platform
+import re
 import signal
 import subprocess
 import sys
 import time
 from fnmatch import fnmatch
 from functools import partial
+from pathlib import Path
 
 from ensemble import ZOOKEEPER, Client, Ensemble, isolate, wait
 
 # Every tenth epoch needs a new file.
 CHANGES = 12
 FREE = {"20mb": 20_000_000, "nothing": 0}
+PAGE = Path(__file__).resolve().parents[1] / "disk-results.md"
 
 
 def fill(ensemble, members, disk, free):
@@ -106,13 +111,39 @@ def cases(tested, previous):
             yield f"beside-{name}.{amount}", [other, other, tested], partial(minority, full=[3])
 
 
-def passes(title, run, programs):
+def attempt(title, run, programs):
+    """Runs a case, and returns whether it has passed, and its row on the page."""
     try:
-        print(f"{title}: passed: {run(programs)}")
+        result, details = "passed", run(programs)
     except (AssertionError, OSError) as error:
-        print(f"{title}: failed: {error!r}")
-        return False
-    return True
+        result, details = "failed", repr(error)
+    print(f"{title}: {result}: {details}")
+    return result == "passed", f"| {title} | {result} | {details} |"
+
+
+def version(binary):
+    printed = subprocess.run([binary, "--version"], check=True, capture_output=True, text=True).stdout
+    found = re.search(r"-oxkeeper-(\S+)", printed)
+    return found[1] if found else "of an unknown version"
+
+
+def conditions(tested, previous):
+    """Returns the same Markdown list as conditions.rs."""
+    found = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    processors = f"{len(os.sched_getaffinity(0))} processors ({found[1] if found else platform.machine()})"
+    gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
+    return (
+        f"- Binary: Oxkeeper {version(tested)}\n"
+        f"- Previous release: Oxkeeper {version(previous)}\n"
+        f"- Date: {time.strftime('%Y-%m-%d', time.gmtime())}\n"
+        f"- Machine: {processors}, {gib:.1f} GiB of memory, Linux {platform.release()}"
+    )
+
+
+def write_page(heading, summary, rows):
+    introduction = f"The [README](README.md#full-and-slow-disks) describes the cases. {summary}"
+    table = "\n".join(["| Case | Result | Details |", "|---|---|---|", *rows])
+    PAGE.write_text(f"# Results of `make faults-disks`\n\n{heading}\n\n{introduction}\n\n{table}\n")
 
 
 def main():
@@ -122,14 +153,26 @@ def main():
     parser.add_argument("previous")
     parser.add_argument("patterns", nargs="*", default=["*"])
     args = parser.parse_args()
+    is_recording = "OXKEEPER_WRITE_DOCS" in os.environ
+    if is_recording and args.patterns != ["*"]:
+        parser.error(f"{PAGE.name} needs all cases; name no pattern, or unset OXKEEPER_WRITE_DOCS")
     isolate()
+    heading = conditions(args.tested, args.previous)
+    print(heading)
     results = []
+    rows = []
     for name, programs, run in cases(args.tested, args.previous):
         if any(fnmatch(name, pattern) for pattern in args.patterns):
-            results.append(passes(name, run, programs))
-            if args.controls or not results[-1]:
-                passes(f"{name} with ZooKeeper", run, [ZOOKEEPER] * len(programs))
-    print(f"{sum(results)} of {len(results)} cases passed.")
+            has_passed, row = attempt(name, run, programs)
+            results.append(has_passed)
+            rows.append(row)
+            if args.controls or not has_passed:
+                _, row = attempt(f"{name} with ZooKeeper", run, [ZOOKEEPER] * len(programs))
+                rows.append(row)
+    summary = f"{sum(results)} of {len(results)} cases passed."
+    print(summary)
+    if is_recording:
+        write_page(heading, summary, rows)
     return 0 if results and all(results) else 1
 
 
