@@ -380,8 +380,12 @@ fn not_checked(settings: &Settings) -> Vec<&'static str> {
 fn report_defects(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
     for Defect { kind, severity, path, what, remedy } in defects {
         let path = path.display().to_string();
-        let (location, key) = match kind {
-            DefectKind::Startup => mark_key_for_error(&mut loaded.keys, &what),
+        let (location, key) = match &kind {
+            DefectKind::Startup(failure) => {
+                // A failure without a file, such as one about the data directories, may still mention a path.
+                let file = failure.file.as_deref().filter(|file| file.is_absolute());
+                mark_key_for_error(&mut loaded.keys, file.and_then(|file| file.to_str()).unwrap_or(&what))
+            }
             DefectKind::Access
                 if loaded.keys.iter().any(|key| key.value == path && key.verdict == KeyVerdict::Works) =>
             {
@@ -389,9 +393,7 @@ fn report_defects(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
             }
             _ => (ConfigLocation::whole(&path), String::new()),
         };
-        // The server's log names the source and the key in a prefix. A finding has its own fields for them.
-        let what = what.strip_prefix("config: ").unwrap_or(&what);
-        let what = what.strip_prefix(&format!("{key}: ")).unwrap_or(what);
+        let what = if let DefectKind::Startup(failure) = kind { failure.text_under(&key) } else { what };
         loaded.findings.add(severity, &location, &key, what, remedy);
         if severity == Severity::Error {
             loaded.settings = None;
@@ -411,8 +413,8 @@ fn check_temporary_directories(loaded: &mut LoadedConfig) {
     }
 }
 
-/// Finds the key whose path appears in the error message `text`, marks that key as invalid, and returns the
-/// key's location and name.
+/// Finds the key whose path appears in `text`, which is a path or an error message. Marks that key as invalid,
+/// and returns its location and name.
 ///
 /// If several paths appear, the longest one wins. If none does, the error is attributed to startup in
 /// general.

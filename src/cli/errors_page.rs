@@ -254,7 +254,9 @@ fn the_listed_messages_are_those_of_the_server() {
         let source =
             std::fs::read_to_string(format!("{}/src/{module}.rs", env!("CARGO_MANIFEST_DIR"))).expect(module);
         for (message, _) in *messages {
-            assert!(source.contains(message), "{module} does not contain {message:?}");
+            let key = message.strip_prefix("config: ").and_then(|rest| rest.strip_suffix(':'));
+            let is_built = key.is_some_and(|key| source.contains(&format!("config(Some({key:?})")));
+            assert!(is_built || source.contains(message), "{module} does not contain {message:?}");
         }
     }
 }

@@ -57,6 +57,7 @@ impl AcceptorCredentials {
             let what =
                 format!("the Kerberos library cannot use the keytab {}: {error}", config.keytab.display());
             KerberosError::config(what, "check krb5.conf and the keytab with `oxkeeper doctor keytab`")
+                .with_file(&config.keytab)
         };
         let keys = MemoryKeytab::new(keytab).map_err(|error| unusable(&error))?;
         let mut store = vec![(c"keytab", keys.name().to_owned())];

@@ -81,7 +81,7 @@ pub fn from_settings(
             "{}: the DIGEST-MD5 user {user} would have the id of a Kerberos principal",
             file.display()
         );
-        return Err(KerberosError::config(what, "give that user a name without @"));
+        return Err(KerberosError::config(what, "give that user a name without @").with_file(file));
     }
     Ok(config)
 }

@@ -9,6 +9,8 @@
 //! * A server-side or temporary problem is never reported to the client as `AUTHFAILED`, because clients do
 //!   not retry after that error.
 
+use std::path::{Path, PathBuf};
+
 use libgssapi::error::Error;
 
 use super::auth_error::AuthError;
@@ -29,12 +31,18 @@ pub struct KerberosError {
     pub problem: String,
     /// What the operator should do about it.
     pub remedy: String,
+    /// The file that cannot be opened or loaded, if that is the problem.
+    pub(crate) file: Option<PathBuf>,
 }
 
 impl KerberosError {
     /// Creates an error caused by the configuration, or by a file that it refers to.
     pub(crate) fn config(what: impl Into<String>, remedy: impl Into<String>) -> KerberosError {
-        KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: remedy.into() }
+        KerberosError { culprit: Culprit::Config, problem: what.into(), remedy: remedy.into(), file: None }
+    }
+
+    pub(crate) fn with_file(self, file: &Path) -> KerberosError {
+        KerberosError { file: Some(file.to_owned()), ..self }
     }
 
     /// Creates an error caused by a bug in Oxkeeper.
@@ -43,6 +51,7 @@ impl KerberosError {
             culprit: Culprit::Bug,
             problem: what.into(),
             remedy: "please report this as a bug".to_owned(),
+            file: None,
         }
     }
 }

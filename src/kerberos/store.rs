@@ -252,6 +252,7 @@ fn load(path: &Path, principal: &str) -> Result<CachedKeys, KerberosError> {
             format!("keytab {}: {why}", path.display()),
             "check that the path is correct, that the server's user can read the file, and that it is a keytab",
         )
+        .with_file(path)
     };
     // Take the fingerprint before reading. If the file changes in between, the next call reads it again.
     let source = Some(fingerprint(&fs::metadata(path).map_err(|e| unusable(&e))?));

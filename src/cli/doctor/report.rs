@@ -102,7 +102,7 @@ impl DoctorReport {
                     .with_remedy(remedy)
             };
             self.add_finding(match kind {
-                DefectKind::Startup => Finding::error(Doc::Config, what),
+                DefectKind::Startup(_) => Finding::error(Doc::Config, what),
                 DefectKind::Access => about_path(Doc::FileAccess),
                 DefectKind::Exposure => about_path(Doc::FileOpen),
                 DefectKind::OtherFile => about_path(Doc::OtherConfig),

@@ -12,13 +12,14 @@ use crate::cli::systemd::unit::Unit;
 use crate::config::{Settings, Severity};
 use crate::kerberos::configure_library;
 use crate::os::secrecy::{exposed, is_readable_by_other_group};
+use crate::server::ServerFailure;
 use crate::server::lifecycle::preflight;
 use crate::server::lifecycle::private_tmp::resolve;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DefectKind {
     /// The server's own startup code fails.
-    Startup,
+    Startup(ServerFailure),
     /// The service cannot use a path, or a directive of its unit.
     Access,
     /// Other users can read a secret.
@@ -66,7 +67,7 @@ impl<'a> Inspection<'a> {
     pub(super) fn run(&self, settings: &Settings, sources: Vec<PathBuf>) -> Vec<Defect> {
         let mut failures = match configure_library(&settings.auth) {
             Ok(()) => preflight::failures(settings),
-            Err(why) => vec![why.to_string()],
+            Err(why) => vec![why.into()],
         };
         let sources = sources.into_iter().map(|path| (path, Need::Configuration));
         let needed: BTreeMap<PathBuf, Need> = sources.chain(paths::needed(settings)).collect();
@@ -75,8 +76,10 @@ impl<'a> Inspection<'a> {
             defects.extend(self.check_sandbox(path, *need));
             defects.extend(self.check_permissions(path, *need, &mut failures));
         }
-        let startup =
-            |text| Defect::warning(DefectKind::Startup, Path::new(""), text, "").with(Severity::Error);
+        let startup = |failure: ServerFailure| {
+            let text = failure.text.clone();
+            Defect::warning(DefectKind::Startup(failure), Path::new(""), text, "").with(Severity::Error)
+        };
         defects.extend(failures.into_iter().map(startup));
         defects.extend(exposed_secrets(settings));
         defects
@@ -114,14 +117,19 @@ impl<'a> Inspection<'a> {
     }
 
     /// Removes the startup `failures` that the result explains better.
-    fn check_permissions(&self, path: &Path, need: Need, failures: &mut Vec<String>) -> Option<Defect> {
+    fn check_permissions(
+        &self,
+        path: &Path,
+        need: Need,
+        failures: &mut Vec<ServerFailure>,
+    ) -> Option<Defect> {
         let obstacle = paths::obstacle(path, need)?;
-        let named = format!("{}: ", path.display());
+        let is_about_path = |failure: &ServerFailure| failure.file.as_deref() == Some(path);
         if self.is_prepared_at_start(path, need) {
-            failures.retain(|text| !text.contains(&named));
+            failures.retain(|failure| !is_about_path(failure));
             return None;
         }
-        let fails = failures.iter().any(|text| text.contains(&named));
+        let fails = failures.iter().any(is_about_path);
         let (what, remedy, severity) = match obstacle {
             Obstacle::Missing if fails || need == Need::Configuration => return None,
             Obstacle::Missing => {
@@ -139,7 +147,7 @@ impl<'a> Inspection<'a> {
                 (format!("{} cannot {action}", self.user), remedy.to_owned(), self.denial)
             }
             Obstacle::Denied { action, command } => {
-                failures.retain(|text| !text.contains(&named));
+                failures.retain(|failure| !is_about_path(failure));
                 let severity =
                     if fails || need != Need::Credentials { self.denial } else { Severity::Warning };
                 (format!("{} cannot {action}", self.user), format!("run {command}"), severity)

@@ -55,9 +55,9 @@ pub(super) fn section<'a>(
     };
     let found =
         jaas.section(name).ok_or_else(|| lacks(format!("{} has no section {name}", file.display())))?;
-    let module = found
-        .login_module()
-        .ok_or_else(|| lacks(format!("{}: section {name} has no login module", file.display())))?;
+    let module = found.login_module().ok_or_else(|| {
+        lacks(format!("{}: section {name} has no login module", file.display())).with_file(&file)
+    })?;
     Ok((file, module))
 }
 

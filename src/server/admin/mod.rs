@@ -209,6 +209,7 @@ fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure
     let tls = ServerTls::new(&side, TlsRole::Http { prefix: "ssl.quorum." });
     let (tls, notices) = tls.map_err(|e| {
         ServerFailure::new(ExitCode::AdminServer, format!("cannot set up TLS for the admin server: {e}"))
+            .with_file(e.file)
     })?;
     notices.iter().for_each(|notice| warn!("admin server: tls: {notice}"));
     Ok(Some(Arc::new(tls)))
@@ -230,7 +231,7 @@ pub(crate) fn check_credentials(settings: &Settings, names: &Arc<NamePolicy>) ->
 /// Sets up Kerberos authentication over HTTP (SPNEGO).
 fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, ServerFailure> {
     let auth: &AdminAuth = &settings.admin.auth;
-    let refused = |text: String| ServerFailure::new(ExitCode::AdminServer, text);
+    let code = ExitCode::AdminServer;
     let policy = Arc::clone(names);
     let map: kerberos::server::NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
     let meters = Arc::new(NoKerberosMetrics);
@@ -240,14 +241,17 @@ fn spnego(settings: &Settings, names: &Arc<NamePolicy>) -> Result<Spnego, Server
         None => {
             let clients =
                 kerberos::config::from_settings(settings, Arc::clone(&map), Arc::clone(&meters) as _);
-            clients.map_err(|e| refused(e.to_string()))?.gssapi.map(|gssapi| gssapi.keytab)
+            clients.map_err(|e| ServerFailure::from(e).with_code(code))?.gssapi.map(|gssapi| gssapi.keytab)
         }
     };
     let keytab = own.ok_or_else(|| {
-        refused("config: admin.auth.kerberos requires a keytab: set admin.auth.kerberos.keytab".to_owned())
+        let problem = "admin.auth.kerberos requires a keytab: set admin.auth.kerberos.keytab";
+        ServerFailure::config(None, problem).with_code(code)
     })?;
     let replay_cache = Some(settings.storage.data_dir.join(REPLAY_CACHE));
     let config = GssapiConfig { keytab, principal: auth.kerberos_principal.clone(), replay_cache };
-    Spnego::open(&config, map, meters)
-        .map_err(|e| refused(format!("cannot set up Kerberos for the admin server: {e}")))
+    Spnego::open(&config, map, meters).map_err(|e| {
+        ServerFailure::new(code, format!("cannot set up Kerberos for the admin server: {e}"))
+            .with_file(e.file)
+    })
 }

@@ -15,7 +15,7 @@ use crate::error::ExitCode;
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::pool::AuthThreadPool;
 use crate::kerberos::server::{KerberosMetrics, SaslServer};
-use crate::kerberos::{self, KerberosError};
+use crate::kerberos::{self};
 use crate::metrics::Metrics;
 use crate::server::failure::ServerFailure;
 
@@ -50,14 +50,13 @@ pub(crate) fn sasl_server(
     names: &Arc<NamePolicy>,
     meters: Arc<dyn KerberosMetrics>,
 ) -> Result<Option<SaslServer>, ServerFailure> {
-    let refused = |why: KerberosError| ServerFailure::new(ExitCode::Invocation, why.to_string());
     let policy = Arc::clone(names);
     let map: kerberos::server::NameMapper = Arc::new(move |mechanism, name: &str| policy.id(mechanism, name));
-    let config = kerberos::config::from_settings(settings, map, meters).map_err(refused)?;
+    let config = kerberos::config::from_settings(settings, map, meters)?;
     if config.is_empty() {
         return Ok(None);
     }
-    SaslServer::new(config).map(Some).map_err(refused)
+    Ok(Some(SaslServer::new(config)?))
 }
 
 /// Sets up the SASL mechanisms and starts the thread pool that runs them. Returns `None` if SASL is not

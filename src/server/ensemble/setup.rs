@@ -51,18 +51,18 @@ const SUBMITTED_PACKETS: usize = 64;
 ///
 /// Fails if `myid` is missing or too large, or if there is no matching `server.<id>` line.
 pub(crate) fn own_server_id(quorum: &settings::QuorumSettings) -> Result<ServerId, ServerFailure> {
-    let missing = |text: String| ServerFailure::new(ExitCode::Invocation, text);
+    let missing = |text: String| ServerFailure::config(None, text);
     let id = quorum.my_id.ok_or_else(|| {
         missing(
-            "config: the file myid is missing in dataDir: create it with this server's id, the N of its \
+            "the file myid is missing in dataDir: create it with this server's id, the N of its \
              server.N line"
                 .into(),
         )
     })?;
     if !quorum.ensemble.members.contains_key(&id) {
-        return Err(missing(format!("config: there is no line server.{id}: add it, or correct myid")));
+        return Err(missing(format!("there is no line server.{id}: add it, or correct myid")));
     }
-    i64::try_from(id).map(ServerId).map_err(|_| missing(format!("config: myid {id} is too large")))
+    i64::try_from(id).map(ServerId).map_err(|_| missing(format!("myid {id} is too large")))
 }
 
 /// Updates `settings` with any newer ensemble configuration that an earlier run could not write next to

@@ -15,9 +15,9 @@ use tracing::subscriber::{NoSubscriber, with_default};
 
 use super::start;
 use crate::config::Settings;
-use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::net::peering::PeerAuth;
+use crate::net::peering::auth::PeerAuthError;
 use crate::os::disk::RealDisk;
 use crate::server::admin;
 use crate::server::auth::access;
@@ -32,7 +32,7 @@ use crate::storage::{Dirs, StorageRules};
 /// directories, addresses, key and trust stores, keytabs and name rules.
 ///
 /// Must be called after `krb5.conf` has been selected.
-pub(crate) fn failures(settings: &Settings) -> Vec<String> {
+pub(crate) fn failures(settings: &Settings) -> Vec<ServerFailure> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
     let mut settings = settings.clone();
     // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point `dataDir` at a
@@ -52,24 +52,22 @@ pub(crate) fn failures(settings: &Settings) -> Vec<String> {
     found.extend(directories.map(Err));
     found.extend(unresolved_addresses(settings).map(Err));
     if settings.quorum.is_distributed() {
-        found.push(
-            PeerAuth::new(settings)
-                .map(drop)
-                .map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string())),
-        );
+        found.push(PeerAuth::new(settings).map(drop).map_err(|why| match why {
+            PeerAuthError::Tls(error) => error.into(),
+            PeerAuthError::Kerberos(error) => error.into(),
+        }));
     }
-    let mut texts: Vec<String> =
-        found.into_iter().filter_map(Result::err).map(|failure| failure.text).collect();
-    texts.dedup();
-    texts
+    let mut failures: Vec<ServerFailure> = found.into_iter().filter_map(Result::err).collect();
+    failures.dedup_by(|one, other| one.text == other.text);
+    failures
 }
 
 /// Returns why a running server could not start again with `settings`.
 pub(crate) fn failures_of_next_start(settings: &Settings) -> Vec<String> {
     // The startup code would repeat the warnings that it logged at the real start.
     with_default(NoSubscriber::default(), || {
-        let exposed = warnings::check_secret_files(settings).err().map(|failure| failure.text);
-        failures(settings).into_iter().chain(exposed).collect()
+        let exposed = warnings::check_secret_files(settings).err();
+        failures(settings).into_iter().chain(exposed).map(|failure| failure.text).collect()
     })
 }
 
@@ -81,11 +79,11 @@ fn refused_directories(settings: &Settings) -> Option<ServerFailure> {
         unusable.iter().find(|one| one.affects_all_users)
     {
         let text = format!(
-            "config: {} is not a directory, so {} cannot be used; choose another path",
+            "{} is not a directory, so {} cannot be used; choose another path",
             obstacle.display(),
             directory.display()
         );
-        return Some(ServerFailure::new(ExitCode::Invocation, text));
+        return Some(ServerFailure::config(None, text));
     }
     // Missing permissions are left to the caller, who knows whether the current user is the server's.
     if !unusable.is_empty() {
@@ -104,8 +102,8 @@ fn missing_audit_directory(settings: &Settings) -> Option<ServerFailure> {
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty())?;
     let why = directory.metadata().err().filter(|why| why.kind() == ErrorKind::NotFound)?;
     let remedy = "create its directory and make the server's account the owner, or correct audit.file";
-    let text = format!("config: audit.file: {}: {why}: {remedy}", file.display());
-    Some(ServerFailure::new(ExitCode::Invocation, text))
+    let text = format!("{}: {why}: {remedy}", file.display());
+    Some(ServerFailure::config(Some("audit.file"), text).with_file(Some(file.to_owned())))
 }
 
 /// Returns a failure for each client port address that cannot be resolved.
@@ -117,11 +115,8 @@ fn unresolved_addresses(settings: &Settings) -> impl Iterator<Item = ServerFailu
     ];
     addresses.into_iter().filter_map(|(key, host)| {
         let why = (host?, 0).to_socket_addrs().err()?;
-        let text = format!(
-            "config: {key}: cannot resolve {}: {why}: use an address or host name of this machine",
-            host?
-        );
-        Some(ServerFailure::new(ExitCode::Invocation, text))
+        let text = format!("cannot resolve {}: {why}: use an address or host name of this machine", host?);
+        Some(ServerFailure::config(Some(key), text))
     })
 }
 
@@ -187,8 +182,14 @@ mod tests {
         settings.client.client_port_address = Some("no\0name".to_owned());
         let reported = failures(&settings);
         for file in ["server.pem", "zk.keytab", "clientPortAddress"] {
-            assert_eq!(reported.iter().filter(|text| text.contains(file)).count(), 1, "{reported:?}");
+            assert_eq!(
+                reported.iter().filter(|failure| failure.text.contains(file)).count(),
+                1,
+                "{reported:?}"
+            );
         }
+        let files: Vec<_> = reported.into_iter().filter_map(|failure| failure.file).collect();
+        assert_eq!(files, ["server.pem", "zk.keytab"].map(|name| home.path().join(name)));
         assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
     }
 

@@ -6,7 +6,6 @@
 use std::path::{Path, PathBuf};
 
 use crate::config::Settings;
-use crate::error::ExitCode;
 use crate::server::failure::ServerFailure;
 
 /// Returns the key and the resolved path of each data directory that is in a temporary directory.
@@ -37,12 +36,12 @@ pub(crate) fn refuse_private_data(settings: &Settings) -> Result<(), ServerFailu
         let mounts = std::fs::read("/proc/self/mountinfo").unwrap_or_default();
         if is_private(&path, &String::from_utf8_lossy(&mounts)) {
             let text = format!(
-                "config: {key}: {0} is in the service's private temporary directory, which systemd deletes at \
+                "{0} is in the service's private temporary directory, which systemd deletes at \
                  every stop: move the data to /var/lib/oxkeeper, or set PrivateTmp=no and \
                  ReadWriteDirectories={0} in a drop-in",
                 path.display()
             );
-            return Err(ServerFailure::new(ExitCode::Invocation, text));
+            return Err(ServerFailure::config(Some(key), text));
         }
     }
     Ok(())

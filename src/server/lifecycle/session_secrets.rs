@@ -28,10 +28,8 @@ pub(super) fn read(settings: &Settings) -> Result<SessionSecrets, ServerFailure>
 
 fn read_file(file: &Path) -> Result<SessionSecrets, ServerFailure> {
     let failure = |why: &str| {
-        ServerFailure::new(
-            ExitCode::Invocation,
-            format!("config: sessionSecret.file: {}: {why}", file.display()),
-        )
+        ServerFailure::config(Some("sessionSecret.file"), format!("{}: {why}", file.display()))
+            .with_file(Some(file.to_owned()))
     };
     let bytes =
         read_bounded(file, MAX_FILE_BYTES).map_err(|e| failure(&format!("{}: {}", e.problem, e.remedy)))?;

@@ -91,13 +91,12 @@ const CONNECTION_THREADS: usize = 16;
 
 /// Rejects settings with which the server cannot run, before anything is started.
 pub(crate) fn validate(settings: &Settings) -> Result<(), ServerFailure> {
-    let refusal = |text: String| Err(ServerFailure::new(ExitCode::Invocation, text));
     if settings.quorum.is_distributed() {
         ensemble::setup::own_server_id(&settings.quorum)?;
     }
     if settings.client.client_port.is_none() && settings.client.secure_client_port.is_none() {
-        let text = "config: neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
-        return refusal(text.to_owned());
+        let text = "neither clientPort nor secureClientPort is set; set one, such as clientPort=2181";
+        return Err(ServerFailure::config(None, text));
     }
     private_tmp::refuse_private_data(settings)
 }

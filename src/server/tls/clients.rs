@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tracing::warn;
 
 use crate::config::Settings;
-use crate::error::ExitCode;
 use crate::limits::REPEATED_LOG_LINES;
 use crate::net::PortSecurity;
 use crate::os::clock;
@@ -97,5 +96,5 @@ fn acceptor(settings: &Settings) -> Result<ServerTls, TlsError> {
 }
 
 fn failure(e: &TlsError) -> ServerFailure {
-    ServerFailure::new(ExitCode::Invocation, e.to_string())
+    e.clone().into()
 }

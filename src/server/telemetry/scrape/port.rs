@@ -110,7 +110,7 @@ pub(crate) fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, Se
         return Ok(None);
     }
     let tls = ServerTls::new(&metrics.tls, TlsRole::Http { prefix: "metricsProvider.ssl." });
-    let (tls, notices) = tls.map_err(|e| ServerFailure::new(ExitCode::Invocation, e.to_string()))?;
+    let (tls, notices) = tls?;
     notices.iter().for_each(|notice| warn!("tls: {notice}"));
     Ok(Some(Arc::new(tls)))
 }
