@@ -19,7 +19,7 @@ pub fn describe(programs: &Programs, scale: &Scale) -> io::Result<Vec<String>> {
     let jvm = Command::new("java").arg("-version").output()?.stderr;
     let jvm = String::from_utf8_lossy(&jvm).lines().next().unwrap_or("an unknown JVM").replace('"', "");
     let mut lines = vec![
-        format!("{cpu}, {memory}, Linux {kernel}, {filesystem} with every commit synced"),
+        format!("{cpu}, {memory}, Linux {kernel}, {filesystem}, every commit synced"),
         format!("Oxkeeper {}", build(&programs.oxkeeper)?),
         format!("{} on {jvm}, {}", programs.java_version, JVM.join(" ")),
         format!(

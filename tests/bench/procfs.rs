@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io;
+use std::path::PathBuf;
 use std::time::Instant;
 
 use rustix::process::{Pid, setpriority_process};
@@ -178,7 +179,7 @@ pub struct Machine {
     pub kernel: String,
     /// Memory in GiB.
     pub memory: String,
-    /// File system type of the data directories.
+    /// File system type of the data directories, and whether it has a journal.
     pub filesystem: String,
 }
 
@@ -203,9 +204,36 @@ impl Machine {
             cpu: format!("{model}, {cores} logical cores"),
             kernel: kernel.trim().split('-').next().unwrap_or_default().to_string(),
             memory: format!("{} GiB", (kib + (1 << 19)) >> 20),
-            filesystem: filesystem(dir).unwrap_or_else(|| "unknown".into()),
+            filesystem: describe_filesystem(dir),
         }
     }
+}
+
+/// A sync can have to wait for the journal, so latencies with and without one are not comparable.
+fn describe_filesystem(dir: &std::path::Path) -> String {
+    let kind = filesystem(dir).unwrap_or_else(|| "an unknown file system".into());
+    let has_journal = match kind.as_str() {
+        "ext3" | "ext4" => ext4_has_journal(dir),
+        "xfs" => Some(true),
+        _ => None,
+    };
+    match has_journal {
+        Some(true) => format!("{kind} with a journal"),
+        Some(false) => format!("{kind} without a journal"),
+        None => format!("{kind} (not checked for a journal)"),
+    }
+}
+
+fn ext4_has_journal(dir: &std::path::Path) -> Option<bool> {
+    let name = fs::canonicalize(block_device(dir).ok()?).ok()?.file_name()?.to_str()?.to_owned();
+    let task = fs::read_to_string(format!("/sys/fs/ext4/{name}/journal_task")).ok()?;
+    Some(task.trim() != "<none>")
+}
+
+/// Returns the directory in `/sys` of the block device that holds `dir`.
+pub fn block_device(dir: &std::path::Path) -> io::Result<PathBuf> {
+    let device = rustix::fs::stat(dir)?.st_dev;
+    Ok(format!("/sys/dev/block/{}:{}", rustix::fs::major(device), rustix::fs::minor(device)).into())
 }
 
 /// Returns the type of the file system that contains `dir`, which is the one with the longest matching mount
