@@ -210,7 +210,7 @@ pub struct Measurement {
     pub rates: Vec<f64>,
     /// Latencies, if the row records them.
     pub latency: Option<Histogram>,
-    /// Voluntary context switches of the servers per operation.
+    /// Voluntary context switches of the servers per operation, or per server and second in the idle rows.
     pub wake_ups: Option<f64>,
     /// System calls of the servers per operation.
     pub system_calls: Option<f64>,

@@ -14,7 +14,7 @@ use crate::load::Outcome;
 use crate::procfs::Meter;
 use crate::rows::Measurement;
 use crate::servers::Programs;
-use crate::stats::Histogram;
+use crate::stats::{Histogram, median};
 use crate::syscalls;
 use crate::warm::{self, Phase, Times};
 
@@ -117,10 +117,12 @@ impl JavaClient {
         self.ask("close").map(drop)
     }
 
-    /// Measures the mean CPU milliseconds per second of `servers`, in windows of `length`.
+    /// Measures the mean CPU milliseconds per second of `servers`, in windows of `length`. The wake-ups are
+    /// also per server and second.
     pub fn measure_idle(&self, servers: &[u32], length: Duration) -> io::Result<Measurement> {
         std::thread::sleep(SETTLE);
         let mut measurement = Measurement::default();
+        let mut wake_ups = Vec::new();
         for _ in 0..IDLE_WINDOWS {
             let before = self.completed()?;
             let meter = Meter::start(servers)?;
@@ -128,10 +130,11 @@ impl JavaClient {
             let window = meter.finish(servers.len() as u64)?;
             let seconds = window.length.as_secs_f64();
             measurement.values.push(window.cpu_per_million / 1000.0 / seconds);
+            wake_ups.push(window.wake_ups / seconds);
             // This fails if the client has lost a connection.
             measurement.rates.push((self.completed()? - before) as f64 / seconds);
         }
-        Ok(measurement)
+        Ok(Measurement { wake_ups: median(&wake_ups), ..measurement })
     }
 
     fn completed(&self) -> io::Result<u64> {
