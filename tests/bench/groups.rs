@@ -11,7 +11,7 @@ use crate::results::Results;
 use crate::rows::Group;
 use crate::secure::SecureEnv;
 use crate::servers::Programs;
-use crate::{etcd, fresh, greedy, secure, standalone, tree, trio};
+use crate::{etcd, fresh, greedy, secure, standalone, tree, trio, turns};
 
 /// What all groups and runs share.
 pub struct Runner<'a> {
@@ -35,9 +35,8 @@ impl<'a> Runner<'a> {
     /// Attempts every pending measurement once.
     pub fn pass(&mut self, results: &mut Results) {
         for group in Group::ALL {
-            // The servers of the standalone group run side by side, and all others one at a time.
-            let together = if group == Group::Standalone { standalone::SERVERS.len() } else { 1 };
-            for servers in standalone::SERVERS.chunks(together).chain([&[Kind::Etcd][..]]) {
+            let together = if group.is_side_by_side() { turns::SERVERS.len() } else { 1 };
+            for servers in turns::SERVERS.chunks(together).chain([&[Kind::Etcd][..]]) {
                 results.run_group(group, servers, |results| {
                     println!("{group:?}, at minute {:.1}", self.minutes());
                     self.run(group, servers[0], results)
@@ -61,12 +60,13 @@ impl<'a> Runner<'a> {
         match group {
             _ if kind == Kind::Etcd => etcd::run(&programs.base, group, scale.times, results),
             Group::Setup => secure::setup::run(programs, kind, env, scale.times, results),
-            Group::Trio => trio::run(programs, kind, scale, results),
+            Group::Trio => trio::run(programs, kind, scale.times, results),
+            Group::FixedRate => trio::run_fixed_rate(programs, scale, results),
             Group::Metrics => trio::run_metrics(programs, kind, scale.times, results),
             Group::Rejoin => trio::run_rejoin(programs, kind, &seed()?, scale.times, results),
             Group::Standalone => standalone::run(programs, scale, results),
             Group::Fresh => fresh::run(programs, kind, scale, results),
-            Group::Tree => tree::run(programs, kind, &seed()?, scale, results),
+            Group::Tree => tree::run(programs, &seed()?, scale, results),
             Group::Backup => tree::run_backup(programs, kind, &seed()?, scale, results),
             Group::Secure => secure::run(programs, kind, env, scale.times, results),
             Group::Flood => {

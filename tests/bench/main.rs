@@ -296,7 +296,7 @@ fn a_server_that_does_not_start_is_tried_once_per_pass() {
         });
     });
     assert_eq!(starts, 3);
-    assert_eq!(record.row("3-open").unwrap().failed, [Kind::Java; 3]);
+    assert_eq!(record.row("3-writer").unwrap().failed, [Kind::Java; 3]);
 }
 
 #[test]

@@ -3,7 +3,9 @@
 //! Goals are defined only here. The report and the output of `--list` are generated from this table.
 
 use Goal::{Absolute, Comparison, Ratio, Slowdown};
-use Group::{Backup, Flood, Fresh, Greedy, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio};
+use Group::{
+    Backup, FixedRate, Flood, Fresh, Greedy, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio,
+};
 
 use crate::kind::Kind;
 use crate::stats::Histogram;
@@ -42,6 +44,8 @@ pub enum Group {
     Greedy,
     /// An ensemble of three servers.
     Trio,
+    /// Like `Trio`, but the ensembles of all servers run side by side.
+    FixedRate,
     /// Like `Trio`, but with another metrics provider than the default.
     Metrics,
     /// Like `Trio`, but with the large tree.
@@ -52,8 +56,13 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order in which they run.
-    pub const ALL: [Self; 11] =
-        [Setup, Trio, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone, Fresh];
+    pub const ALL: [Self; 12] =
+        [Setup, Trio, FixedRate, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone, Fresh];
+
+    /// Returns whether all servers run at the same time and take turns, instead of one after another.
+    pub fn is_side_by_side(self) -> bool {
+        matches!(self, FixedRate | Tree | Standalone)
+    }
 }
 
 /// When a row runs on a server.
@@ -97,7 +106,7 @@ impl Row {
                 "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap" | "listing",
             ) => Need::Never,
             (Kind::Previous, ..)
-            | (Kind::Floor, Setup | Trio | Standalone | Tree | Greedy, _)
+            | (Kind::Floor, Setup | Trio | FixedRate | Standalone | Tree | Greedy, _)
             | (Kind::Etcd, _, "get" | "get-pipe" | "set-pipe" | "writer")
             | (Kind::Etcd, _, "3-set-16" | "3-writer" | "3-kill" | "3-silent") => Need::OnRequest,
             (Kind::Floor | Kind::Etcd, ..) => Need::Never,
@@ -140,7 +149,7 @@ pub const ROWS: &[Row] = &[
     row(Metrics, "3-null", "three servers: 16 writers, null metrics provider", CPU, Comparison).on_request(),
     row(Trio, "3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", CPU, Ratio(0.15)),
     row(Trio, "3-writer", "three servers: one synchronous writer, p50", LATENCY, Ratio(1.0)),
-    row(Trio, "3-open", "three servers: set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
+    row(FixedRate, "3-open", "three servers: set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
     row(Trio, "3-kill", "three servers: next write after leader's kill -9", "ms", Absolute(150.0)),
     row(Trio, "3-closed", "three servers: disconnects per election, 100 clients", "clients", Absolute(0.0)),
     row(Trio, "3-handover", "three servers: write gap at leader's SIGTERM", "ms", Absolute(50.0)),

@@ -8,29 +8,21 @@ use crate::results::Results;
 use crate::rows::{Group, ROWS};
 use crate::scenes::{self, Scale};
 use crate::servers::{self, Kind, Programs, RunningServer};
-use crate::turns::{self, FixedRateLoad};
-
-/// The servers that speak ZooKeeper's protocol.
-pub const SERVERS: [Kind; 4] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor];
+use crate::turns::{self, FixedRateLoad, Target};
+use crate::warm::Times;
 
 pub fn run(programs: &Programs, scale: &Scale, results: &mut Results) -> io::Result<()> {
-    let mut running = Vec::new();
-    for kind in SERVERS {
-        let pending = results.pending(Group::Standalone, kind);
-        if !pending.is_empty() {
-            running.push(start(programs, kind).inspect_err(|e| results.fail(&pending, kind, e))?);
-        }
-    }
+    let running = turns::start_all(Group::Standalone, results, |kind| start(programs, kind))?;
     for id in ROWS.iter().filter(|row| row.group == Group::Standalone).map(|row| row.id) {
         match id {
             "get-open" => {
-                turns::run(id, FixedRateLoad::gets(scale.get_open), scale.times, &running, results)?
+                fixed_rate(id, FixedRateLoad::gets(scale.get_open), scale.times, &running, results)?
             }
             "set-open" => {
-                turns::run(id, FixedRateLoad::sets(scale.set_open), scale.times, &running, results)?
+                fixed_rate(id, FixedRateLoad::sets(scale.set_open), scale.times, &running, results)?
             }
             _ => {
-                for server in &running {
+                for (_, server) in &running {
                     let load = || scenes::main_row(id, server, scale.times);
                     results.measure(id, server.kind, || {
                         perf::profile(programs, id, server.kind, &[server.pid()], load)
@@ -40,6 +32,25 @@ pub fn run(programs: &Programs, scale: &Scale, results: &mut Results) -> io::Res
         }
     }
     Ok(())
+}
+
+/// Runs the row `id` on those of the `running` servers that need it.
+fn fixed_rate(
+    id: &str,
+    load: FixedRateLoad,
+    times: Times,
+    running: &[(Kind, RunningServer)],
+    results: &mut Results,
+) -> io::Result<()> {
+    let mut targets = Vec::new();
+    for (kind, server) in running {
+        if results.wants(&[id], *kind) {
+            let warm_up = scenes::warm_up(server, load.warm_up_row, times)
+                .inspect_err(|e| results.fail(&[id], *kind, e))?;
+            targets.push((*kind, Target { addr: server.addr, pids: vec![server.pid()], warm_up }));
+        }
+    }
+    turns::run(id, load, &targets, results)
 }
 
 fn start(programs: &Programs, kind: Kind) -> io::Result<RunningServer> {

@@ -3,6 +3,7 @@
 //! [`Histogram`] has 64 buckets per power of two. A percentile that it reports is never below the true value,
 //! and at most 1.6 % above it.
 
+use std::iter::Sum;
 use std::time::Duration;
 
 /// Returns the median of the finite values, or `None` if there are none. For an even count, this is the mean
@@ -47,6 +48,14 @@ pub struct Histogram {
 impl Default for Histogram {
     fn default() -> Self {
         Self { counts: vec![0; (SUB * POWERS) as usize], total: 0, max: 0 }
+    }
+}
+
+impl<'a> Sum<&'a Self> for Histogram {
+    fn sum<I: Iterator<Item = &'a Self>>(parts: I) -> Self {
+        let mut all = Self::default();
+        parts.for_each(|part| all.merge(part));
+        all
     }
 }
 

@@ -28,16 +28,18 @@ use crate::load::{self, Shape, Template};
 use crate::open::{self, Outcome, Sample, Schedule};
 use crate::procfs::rss;
 use crate::results::Results;
-use crate::rows::Measurement;
+use crate::rows::{Group, Measurement};
 use crate::scenes::{self, Scale};
 use crate::scrape;
 use crate::seed;
 use crate::servers::{self, Kind, Programs, RunningServer};
 use crate::stats::Histogram;
 use crate::support::ports;
+use crate::turns;
 use crate::warm::WarmUp;
 use crate::wire;
 
+const SNAPSHOT_ROWS: [&str; 3] = ["snap", "snap-between", "snap-calm"];
 /// Value of every leaf.
 const VALUE: [u8; 100] = [b'v'; 100];
 /// Triggers a snapshot every 4 to 8 s at 500 writes per second.
@@ -70,44 +72,74 @@ fn start(
     Ok(server)
 }
 
+/// A server that has loaded the seed.
+struct LoadedServer {
+    server: RunningServer,
+    /// The memory use of the same kind of server without the tree.
+    empty: Memory,
+    /// The resident memory before any request, in bytes.
+    resident: u64,
+}
+
 /// Measures the start from the seed, the memory, and the latency around snapshots.
-pub fn run(
-    programs: &Programs,
-    kind: Kind,
-    seed: &Path,
+pub fn run(programs: &Programs, seed: &Path, pace: &Scale, results: &mut Results) -> io::Result<()> {
+    // The control has no server. After this, it has no pending row either.
+    results.measure_all(SNAPSHOT_ROWS, Kind::Floor, || plain_file_writer(programs, seed, pace))?;
+    let running = turns::start_all(Group::Tree, results, |kind| {
+        let empty = empty_memory(&servers::start(programs, kind, "")?)?;
+        let server = start(programs, kind, seed, pace.leaves, SNAP_COUNT)?;
+        thread::sleep(Duration::from_secs(3));
+        Ok(LoadedServer { resident: rss(server.pid())?, server, empty })
+    })?;
+    for (kind, loaded) in &running {
+        results.add("start", *kind, &Measurement::one(loaded.server.startup_time.as_secs_f64()));
+    }
+    snapshots_in_turns(&running, pace, results)?;
+    // The full collection comes last, because it can shrink the heap and slow down the JVM.
+    for (kind, LoadedServer { server, empty, resident }) in &running {
+        results.measure_all(["rss", "heap"], *kind, || {
+            Ok(Memory::with_resident(server, *resident)?.per_leaf(empty, pace.leaves))
+        })?;
+    }
+    Ok(())
+}
+
+fn snapshots_in_turns(
+    running: &[(Kind, LoadedServer)],
     pace: &Scale,
     results: &mut Results,
 ) -> io::Result<()> {
-    let snapshot_ids = ["snap", "snap-between", "snap-calm"];
-    if kind == Kind::Floor {
-        return results.measure_all(snapshot_ids, kind, || plain_file_writer(programs, seed, pace));
+    let mut warm = Vec::new();
+    for (kind, LoadedServer { server, .. }) in running {
+        if results.wants(&SNAPSHOT_ROWS, *kind) {
+            let warm_up = warm_up(server, pace).inspect_err(|e| results.fail(&SNAPSHOT_ROWS, *kind, e))?;
+            warm.push((*kind, (server, warm_up)));
+        }
     }
-    let empty = empty_memory(&servers::start(programs, kind, "")?)?;
-    let server = start(programs, kind, seed, pace.leaves, SNAP_COUNT)?;
-    results.add("start", kind, &Measurement::one(server.startup_time.as_secs_f64()));
-    thread::sleep(Duration::from_secs(3));
-    let resident = rss(server.pid())?;
-    results.measure_all(snapshot_ids, kind, || {
-        let warm_up = warm_up(&server, pace)?;
+    let schedule = snapshot_schedule(pace.snapshot / turns::TURNS);
+    let outcomes = turns::alternate(&SNAPSHOT_ROWS, &warm, results, |(server, _)| {
         let mut monitor = SnapshotMonitor::new(server.data.clone());
-        let outcome = open::run(server.addr, snapshot_schedule(pace), &leaf_sets(), |_| {
+        let outcome = open::run(server.addr, schedule, &leaf_sets(), |_| {
             monitor.poll();
         })?;
         let intervals = monitor.intervals(outcome.begun);
-        snapshot_rows(outcome, &intervals, Some(warm_up))
+        // An unfinished snapshot must not disturb the next server's turn.
+        monitor.wait_until_idle();
+        flush_file_system(&server.data)?;
+        Ok((outcome, intervals))
     })?;
-    // The full collection comes last, because it can shrink the heap and slow down the JVM.
-    results.measure_all(["rss", "heap"], kind, || {
-        Ok(Memory::with_resident(&server, resident)?.per_leaf(&empty, pace.leaves))
-    })
+    for ((kind, (_, warm_up)), turns) in warm.into_iter().zip(outcomes) {
+        results.measure_all(SNAPSHOT_ROWS, kind, || snapshot_rows(&turns, Some(warm_up)))?;
+    }
+    Ok(())
 }
 
 /// Runs the control for the snapshot rows.
 fn plain_file_writer(programs: &Programs, seed: &Path, pace: &Scale) -> io::Result<[Measurement; 3]> {
     let dir = tempfile::tempdir_in(&programs.base)?;
     flush_file_system(dir.path())?;
-    let (outcome, intervals) = floor::disk::run(dir.path(), snapshot_schedule(pace), seed.metadata()?.len())?;
-    snapshot_rows(outcome, &intervals, None)
+    let turn = floor::disk::run(dir.path(), snapshot_schedule(pace.snapshot), seed.metadata()?.len())?;
+    snapshot_rows(&[turn], None)
 }
 
 /// Warms up the code for writes and for snapshots, and waits until the disk is idle again.
@@ -205,36 +237,37 @@ fn check_loaded(server: &RunningServer, leaves: u64) -> io::Result<()> {
     session.close()
 }
 
-fn snapshot_schedule(pace: &Scale) -> Schedule {
+fn snapshot_schedule(length: Duration) -> Schedule {
     let warm = Duration::from_secs(1);
-    Schedule { rate: 500, length: pace.snapshot + warm, warm, conns: 16 }
+    Schedule { rate: 500, length: length + warm, warm, conns: 16 }
 }
 
 fn leaf_sets() -> Vec<Vec<u8>> {
     (0..997u64).map(|i| wire::set(&seed::leaf(i % seed::PARENTS, i % 7), &VALUE)).collect()
 }
 
-/// Separates the writes that were sent during the snapshots in `intervals` from those between them.
-fn snapshot_rows(
-    outcome: Outcome,
-    intervals: &[(Duration, Duration)],
-    warm_up: Option<WarmUp>,
-) -> io::Result<[Measurement; 3]> {
+/// The writes of one turn, and the intervals in which the server wrote snapshots.
+type SnapshotTurn = (Outcome, Vec<(Duration, Duration)>);
+
+/// Separates the writes that were sent during snapshots from those between them.
+fn snapshot_rows(turns: &[SnapshotTurn], warm_up: Option<WarmUp>) -> io::Result<[Measurement; 3]> {
     let mut during = Histogram::default();
     let mut calm = Histogram::default();
-    for Sample { sent, latency } in outcome.samples {
-        let within = |(from, to): &(Duration, Duration)| *from <= sent && sent <= *to;
-        let near = |(from, to): &(Duration, Duration)| *from <= sent + PAUSE && sent <= *to + PAUSE;
-        if intervals.iter().any(within) {
-            during.record(latency);
-        } else if !intervals.iter().any(near) {
-            calm.record(latency);
+    for (outcome, intervals) in turns {
+        for &Sample { sent, latency } in &outcome.samples {
+            let within = |(from, to): &(Duration, Duration)| *from <= sent && sent <= *to;
+            let near = |(from, to): &(Duration, Duration)| *from <= sent + PAUSE && sent <= *to + PAUSE;
+            if intervals.iter().any(within) {
+                during.record(latency);
+            } else if !intervals.iter().any(near) {
+                calm.record(latency);
+            }
         }
     }
     if during.len() < 100 || calm.len() < 100 {
         let text = format!(
             "too few samples: {} snapshots were observed, with {} writes during them and {} between them",
-            intervals.len(),
+            turns.iter().map(|(_, intervals)| intervals.len()).sum::<usize>(),
             during.len(),
             calm.len()
         );

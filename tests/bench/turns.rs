@@ -1,4 +1,4 @@
-//! The latency rows, which send requests at a fixed rate to each server in turn.
+//! The rows for tail latencies, which send requests to each server in turn.
 //!
 //! The performance of a shared host and its disk varies from minute to minute. Tail latencies measured ten
 //! minutes apart say more about the machine than about the servers. All servers therefore run at the same
@@ -16,17 +16,19 @@ use std::time::Duration;
 
 use crate::alone::RealtimeGuard;
 use crate::hiccup::{self, Hiccups, Sensitivity};
+use crate::kind::Kind;
 use crate::open::{self, Schedule};
 use crate::results::Results;
-use crate::rows::Measurement;
-use crate::scenes;
-use crate::servers::RunningServer;
+use crate::rows::{Group, Measurement};
 use crate::stats::Histogram;
-use crate::warm::{Times, WarmUp};
+use crate::warm::WarmUp;
 use crate::wire::{self, op};
 
+/// The servers that speak ZooKeeper's protocol.
+pub const SERVERS: [Kind; 4] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor];
+
 /// Number of turns per server in one run.
-const TURNS: u32 = 3;
+pub const TURNS: u32 = 3;
 /// Unmeasured load at the start of each turn.
 const WARM: Duration = Duration::from_secs(1);
 
@@ -41,7 +43,7 @@ pub struct FixedRateLoad {
     /// Sensitivity of the detection of host pauses.
     sensitivity: Sensitivity,
     /// The closed-loop row that warms a standalone server up for this load.
-    warm_up_row: &'static str,
+    pub warm_up_row: &'static str,
     /// The quantile of the latency that is the row's value.
     quantile: f64,
 }
@@ -75,7 +77,7 @@ impl FixedRateLoad {
 
     /// Runs the load. Returns the latencies of the requests that no host pause affected (see
     /// [`crate::hiccup`]), and the share of requests that were discarded.
-    pub fn run(&self, addr: SocketAddr) -> io::Result<(Histogram, f64)> {
+    fn run(&self, addr: SocketAddr) -> io::Result<(Histogram, f64)> {
         let schedule = Schedule { rate: self.rate, length: self.length + WARM, warm: WARM, conns: 16 };
         let hiccups = Hiccups::start(self.sensitivity);
         let mut outcome = open::run(addr, schedule, &self.frames, |_| {})?;
@@ -84,39 +86,61 @@ impl FixedRateLoad {
     }
 }
 
-/// Builds the measurement for a run, and prints the share of requests that were discarded.
-pub fn to_measurement(latency: Histogram, quantile: f64, left_out: f64, warm_up: WarmUp) -> Measurement {
-    hiccup::print_discarded(left_out);
-    Measurement { warm_up: Some(warm_up), ..Measurement::quantile(latency, quantile) }
+/// A warm server or ensemble that receives a load at a fixed rate.
+pub struct Target {
+    pub addr: SocketAddr,
+    pub pids: Vec<u32>,
+    pub warm_up: WarmUp,
 }
 
-/// Runs the row `id` on those of the `running` servers that need it.
+/// Calls `start` for each kind of server that has pending rows in `group`.
+pub fn start_all<S>(
+    group: Group,
+    results: &mut Results,
+    mut start: impl FnMut(Kind) -> io::Result<S>,
+) -> io::Result<Vec<(Kind, S)>> {
+    let mut running = Vec::new();
+    for kind in SERVERS {
+        let pending = results.pending(group, kind);
+        if !pending.is_empty() {
+            running.push((kind, start(kind).inspect_err(|e| results.fail(&pending, kind, e))?));
+        }
+    }
+    Ok(running)
+}
+
+/// Calls `turn` for each of the `servers` in rotation, [`TURNS`] times. Returns the outcomes of each server.
+pub fn alternate<S, T>(
+    ids: &[&str],
+    servers: &[(Kind, S)],
+    results: &mut Results,
+    mut turn: impl FnMut(&S) -> io::Result<T>,
+) -> io::Result<Vec<Vec<T>>> {
+    let mut outcomes: Vec<Vec<T>> = servers.iter().map(|_| Vec::new()).collect();
+    for _ in 0..TURNS {
+        for ((kind, server), outcomes) in servers.iter().zip(&mut outcomes) {
+            outcomes.push(turn(server).inspect_err(|e| results.fail(ids, *kind, e))?);
+        }
+    }
+    Ok(outcomes)
+}
+
+/// Measures the row `id` on all `targets`, and prints the share of requests that were discarded.
 pub fn run(
     id: &str,
     load: FixedRateLoad,
-    times: Times,
-    running: &[RunningServer],
+    targets: &[(Kind, Target)],
     results: &mut Results,
 ) -> io::Result<()> {
     let turn = FixedRateLoad { length: load.length / TURNS, ..load };
-    let mut all = Vec::new();
-    for server in running {
-        if results.wants(&[id], server.kind) {
-            let warm_up = scenes::warm_up(server, turn.warm_up_row, times);
-            let warm_up = warm_up.inspect_err(|e| results.fail(&[id], server.kind, e))?;
-            all.push((server, Histogram::default(), 0.0, warm_up));
-        }
-    }
-    for _ in 0..TURNS {
-        for (server, latency, left_out, _) in &mut all {
-            let _alone = RealtimeGuard::acquire(&[server.pid()]);
-            let (more, share) = turn.run(server.addr).inspect_err(|e| results.fail(&[id], server.kind, e))?;
-            latency.merge(&more);
-            *left_out += share / f64::from(TURNS);
-        }
-    }
-    for (server, latency, left_out, warm_up) in all {
-        results.add(id, server.kind, &to_measurement(latency, turn.quantile, left_out, warm_up));
+    let outcomes = alternate(&[id], targets, results, |target| {
+        let _alone = RealtimeGuard::acquire(&target.pids);
+        turn.run(target.addr)
+    })?;
+    for ((kind, target), turns) in targets.iter().zip(outcomes) {
+        hiccup::print_discarded(turns.iter().map(|(_, share)| share).sum::<f64>() / f64::from(TURNS));
+        let latency = Measurement::quantile(turns.iter().map(|(latency, _)| latency).sum(), turn.quantile);
+        results.add(id, *kind, &Measurement { warm_up: Some(target.warm_up), ..latency });
     }
     Ok(())
 }

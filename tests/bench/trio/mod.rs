@@ -17,11 +17,12 @@ use crate::alone::RealtimeGuard;
 use crate::load::{self, Shape, Template};
 use crate::perf;
 use crate::results::Results;
-use crate::rows::Measurement;
+use crate::rows::{Group, Measurement};
 use crate::scenes::Scale;
 use crate::servers::{Kind, Programs};
 use crate::session::Session;
-use crate::turns::{self, FixedRateLoad};
+use crate::tree::flush_file_system;
+use crate::turns::{self, FixedRateLoad, Target};
 use crate::warm::{Times, WarmUp};
 use crate::wire::{self, op};
 use members::{Provider, Trio};
@@ -36,8 +37,7 @@ const STAT: usize = 68;
 const NODE_EXISTS: i32 = -110;
 
 /// Runs the pending rows on one ensemble of `kind`. The rows that restart members come last.
-pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results) -> io::Result<()> {
-    let times = scale.times;
+pub fn run(programs: &Programs, kind: Kind, times: Times, results: &mut Results) -> io::Result<()> {
     let mut trio = start(programs, kind, Provider::Default, None)?;
     results.measure_all(["3-calls", "3-wake-ups", "3-writers"], kind, || {
         let cpu = writers(programs, "3-writers", &trio, times)?;
@@ -48,12 +48,24 @@ pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results
             Ok(sets(&trio, SHALLOW, times, set)?.into())
         })
     })?;
-    if results.wants(&["3-writer", "3-open"], kind) {
-        latency_rows(&trio, scale, results)?;
-    }
+    results.measure("3-writer", kind, || single_writer(&trio, times))?;
     results.measure_all(["3-kill", "3-closed"], kind, || moves::kills(&mut trio, times))?;
     results.measure_all(["3-handover"], kind, || moves::hand_overs(&mut trio, times))?;
     results.measure_all(["3-silent"], kind, || moves::silences(&mut trio, times))
+}
+
+/// Sends sets at a fixed rate to the ensembles of all servers in turn.
+pub fn run_fixed_rate(programs: &Programs, scale: &Scale, results: &mut Results) -> io::Result<()> {
+    let mut ensembles = Vec::new();
+    let targets = turns::start_all(Group::FixedRate, results, |kind| {
+        let trio = start(programs, kind, Provider::Default, None)?;
+        let target = warm_follower(&trio, scale.times)?;
+        ensembles.push(trio);
+        Ok(target)
+    })?;
+    // Otherwise the kernel would write back what the warm-ups have left during another server's turn.
+    flush_file_system(&programs.base)?;
+    turns::run("3-open", FixedRateLoad::sets(scale.set_open), &targets, results)
 }
 
 /// Repeats the row of the synchronous writers with the other metrics providers.
@@ -115,21 +127,17 @@ fn warm_up(trio: &Trio, times: Times) -> io::Result<WarmUp> {
     Ok(sets(trio, WRITERS, times.warm_up_only(), set)?.series.warm_up)
 }
 
-fn latency_rows(trio: &Trio, scale: &Scale, results: &mut Results) -> io::Result<()> {
-    // These light loads alone would need minutes to make the JVMs compile their code.
-    let first =
-        warm_up(trio, scale.times).inspect_err(|e| results.fail(&["3-writer", "3-open"], trio.kind, e))?;
-    let pids = trio.pids();
+/// Prepares an ensemble for a light load, which alone would need minutes to make the JVMs compile their code.
+fn warm_follower(trio: &Trio, times: Times) -> io::Result<Target> {
+    let warm_up = warm_up(trio, times)?;
+    Ok(Target { addr: trio.follower()?, pids: trio.pids(), warm_up })
+}
+
+fn single_writer(trio: &Trio, times: Times) -> io::Result<Measurement> {
+    let Target { addr, pids, warm_up: first } = warm_follower(trio, times)?;
     let _alone = RealtimeGuard::acquire(&pids);
-    results.measure("3-writer", trio.kind, || {
-        let outcome = load::run(&[trio.follower()?], &pids, SINGLE_WRITER, scale.times.continued(), set)?;
-        let second = outcome.series.warm_up;
-        let warm_up =
-            WarmUp { seconds: first.seconds + second.seconds, ending: first.ending.max(second.ending) };
-        Ok(Measurement { warm_up: Some(warm_up), ..Measurement::from(outcome).with_median_latency() })
-    })?;
-    results.measure("3-open", trio.kind, || {
-        let (latency, left_out) = FixedRateLoad::sets(scale.set_open).run(trio.follower()?)?;
-        Ok(turns::to_measurement(latency, 0.99, left_out, first))
-    })
+    let outcome = load::run(&[addr], &pids, SINGLE_WRITER, times.continued(), set)?;
+    let second = outcome.series.warm_up;
+    let warm_up = WarmUp { seconds: first.seconds + second.seconds, ending: first.ending.max(second.ending) };
+    Ok(Measurement { warm_up: Some(warm_up), ..Measurement::from(outcome).with_median_latency() })
 }
