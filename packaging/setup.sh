@@ -106,6 +106,7 @@ lacking_for_tests() {
     has strace                                   || pick strace strace
     has ip || [ -x /usr/sbin/ip ]                || pick iproute2 iproute
     has nft || [ -x /usr/sbin/nft ]              || pick nftables nftables
+    has mkfs.ext4 || [ -x /usr/sbin/mkfs.ext4 ]  || pick e2fsprogs e2fsprogs
     # The tests of migration compile Chinese locales, and run servers in the time zone of Shanghai.
     [ -e /usr/share/i18n/locales/zh_CN ]         || pick locales glibc-locale-source
     [ -e /usr/share/zoneinfo/Asia/Shanghai ]     || pick tzdata tzdata

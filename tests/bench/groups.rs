@@ -62,6 +62,7 @@ impl<'a> Runner<'a> {
             Group::Setup => secure::setup::run(programs, kind, env, scale.times, results),
             Group::Trio => trio::run(programs, kind, scale.times, results),
             Group::FixedRate => trio::run_fixed_rate(programs, scale, results),
+            Group::HardDisk => trio::hard_disks::run(programs, scale, results),
             Group::Metrics => trio::run_metrics(programs, kind, scale.times, results),
             Group::Rejoin => trio::run_rejoin(programs, kind, &seed()?, scale.times, results),
             Group::Standalone => standalone::run(programs, scale, results),

@@ -4,6 +4,8 @@
 
 mod format;
 mod kind;
+#[path = "hard_disk/model.rs"]
+mod model;
 mod plot;
 mod record;
 mod report;
@@ -16,7 +18,7 @@ mod warm;
 mod wire;
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use kind::Kind;
@@ -321,6 +323,33 @@ fn assert_generated(root: &Path) {
 #[test]
 fn the_published_page_is_generated_from_the_record() {
     assert_generated(Path::new(env!("CARGO_MANIFEST_DIR")));
+}
+
+#[test]
+fn a_row_that_is_newer_than_the_run_is_named_on_the_page() {
+    let page = report::markdown(&record("today", "site", [run(Kind::Oxkeeper, &[1.0], Ending::Steady)]));
+    let is_named = |id| page.contains(&format!("newer than this run: *{}*", rows::find(id).unwrap().title));
+    assert_eq!(["site", "disk-p99", "setup-get"].map(is_named), [false, true, false]);
+}
+
+#[test]
+fn the_hard_disk_charges_for_seeks_and_for_data() {
+    let mut now = Instant::now();
+    let mut disk = model::Model::new(now);
+    // Returns the milliseconds of the writes and of the flush after them. 150,000 bytes take one.
+    let mut commit = |writes: &[(usize, usize)]| {
+        let begun = now;
+        for (offset, length) in writes {
+            now += disk.write(now, *offset, *length);
+        }
+        let written = now;
+        now += disk.flush(now);
+        [written - begun, now - written].map(|time| time.as_millis())
+    };
+    assert_eq!(commit(&[]), [0, 0]);
+    assert_eq!(commit(&[(0, 150_000), (150_000, 150_000)]), [0, 10]);
+    assert_eq!(commit(&[(300_000, 150_000), (0, 150_000)]), [0, 18]);
+    assert_eq!(commit(&[(0, 150_000_000)]), [908, 100]);
 }
 
 #[test]

@@ -129,6 +129,8 @@ impl Options {
             get_open: seconds(12, 3),
             set_open: seconds(21, 3),
             snapshot: seconds(30, 20),
+            hard_disk: seconds(30, 3),
+            idle_disk: seconds(60, 6),
             idle: if self.quick { 2000 } else { 10_000 },
             leaves: self.leaves,
         }

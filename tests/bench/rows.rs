@@ -4,7 +4,7 @@
 
 use Goal::{Absolute, Comparison, Ratio, Slowdown};
 use Group::{
-    Backup, FixedRate, Flood, Fresh, Greedy, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio,
+    Backup, FixedRate, Flood, Fresh, Greedy, HardDisk, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio,
 };
 
 use crate::kind::Kind;
@@ -46,6 +46,8 @@ pub enum Group {
     Trio,
     /// Like `Trio`, but the ensembles of all servers run side by side.
     FixedRate,
+    /// Like `FixedRate`, but each member has a simulated hard disk of its own.
+    HardDisk,
     /// Like `Trio`, but with another metrics provider than the default.
     Metrics,
     /// Like `Trio`, but with the large tree.
@@ -56,12 +58,14 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order in which they run.
-    pub const ALL: [Self; 12] =
-        [Setup, Trio, FixedRate, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone, Fresh];
+    pub const ALL: [Self; 13] = [
+        Setup, Trio, FixedRate, HardDisk, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone,
+        Fresh,
+    ];
 
     /// Returns whether all servers run at the same time and take turns, instead of one after another.
     pub fn is_side_by_side(self) -> bool {
-        matches!(self, FixedRate | Tree | Standalone)
+        matches!(self, FixedRate | HardDisk | Tree | Standalone)
     }
 }
 
@@ -154,6 +158,15 @@ pub const ROWS: &[Row] = &[
     row(Trio, "3-closed", "three servers: disconnects per election, 100 clients", "clients", Absolute(0.0)),
     row(Trio, "3-handover", "three servers: write gap at leader's SIGTERM", "ms", Absolute(50.0)),
     row(Trio, "3-silent", "three servers: next write after leader goes silent", "ms", Absolute(2000.0)),
+    row(HardDisk, "disk-p50", "three servers on hard disks: set 10 kB, p50", LATENCY, Ratio(1.0)),
+    row(HardDisk, "disk-p99", "three servers on hard disks: set 10 kB, p99", LATENCY, Ratio(1.0)),
+    row(
+        HardDisk,
+        "disk-idle",
+        "three servers on hard disks: idle member's flushes",
+        "per minute",
+        Absolute(4.0),
+    ),
     row(Rejoin, "3-rejoin", "three servers: rejoin with the large tree", "s", Ratio(0.25)).on_request(),
     row(Standalone, "get", "get 1 KiB, depth 1", CPU, Ratio(1.0 / 3.0)),
     row(Standalone, "get-open", "get 1 KiB at 5,000/s, p99.9", LATENCY, Ratio(1.0 / 3.0)),
@@ -190,13 +203,16 @@ pub const ROWS: &[Row] = &[
 ];
 
 /// The rows that a site would notice, with which the page begins.
-pub const MAIN_ROWS: [&str; 12] = [
+pub const MAIN_ROWS: [&str; 15] = [
     "site",
     "site-paced",
     "site-quiet",
     "site-idle",
     "3-writer",
     "3-open",
+    "disk-p50",
+    "disk-p99",
+    "disk-idle",
     "3-kill",
     "3-closed",
     "listing",

@@ -15,6 +15,7 @@ mod format;
 mod fresh;
 mod greedy;
 mod groups;
+mod hard_disk;
 mod hiccup;
 mod kind;
 mod load;
@@ -75,6 +76,7 @@ fn main() -> ExitCode {
             size,
             &secure::Clients::with_keytab(keytab.into(), principal.to_string()),
         ),
+        ["--hard-disk", dir] => hard_disk::serve(Path::new(dir)),
         ["--awake"] => {
             alone::stay_awake();
             Ok(())

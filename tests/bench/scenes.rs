@@ -45,6 +45,10 @@ pub struct Scale {
     pub set_open: Duration,
     /// Duration of the writes in the snapshot rows.
     pub snapshot: Duration,
+    /// Duration of the writes to hard disks.
+    pub hard_disk: Duration,
+    /// Time for which the flushes of idle members are counted.
+    pub idle_disk: Duration,
     /// Number of sessions in the idle row.
     pub idle: usize,
     /// Number of leaves in the large tree.

@@ -7,6 +7,7 @@
 //! * The client that measures an outage retries without backoff, so the result reflects the servers and not
 //!   the client.
 
+pub mod hard_disks;
 pub mod members;
 mod moves;
 
@@ -91,13 +92,17 @@ pub fn run_rejoin(
 /// Starts an ensemble, and creates the znodes that the loads use.
 fn start(programs: &Programs, kind: Kind, provider: Provider, seed: Option<&Path>) -> io::Result<Trio> {
     let trio = Trio::start(programs, kind, provider, seed)?;
+    create_znodes(&trio)?;
+    Ok(trio)
+}
+
+fn create_znodes(trio: &Trio) -> io::Result<()> {
     let mut s = Session::open(trio.addresses()?[0])?;
     s.expect(&wire::create("/bench", b""), &[NODE_EXISTS])?;
     for n in 0..16 {
         s.expect(&wire::create(&format!("/bench/s{n}"), b""), &[NODE_EXISTS])?;
     }
-    s.close()?;
-    Ok(trio)
+    s.close()
 }
 
 fn set(n: usize) -> Template {
