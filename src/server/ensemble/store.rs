@@ -21,12 +21,14 @@ use crate::driver::{
 };
 use crate::limits::SNAPSHOT_STEP;
 use crate::net::quorum::{Chunks, Staging, StagingProvider, StreamError};
+use crate::os::clock;
 use crate::replica::DiskDone;
 use crate::server::runtime::disk_thread::{DiskService, DiskWork};
 use crate::server::runtime::dispose::dispose;
+use crate::server::runtime::slow_syncs::SlowSyncs;
 use crate::storage::{Dirs, LogReader, StorageError, StorageRules};
 use crate::tree::TreeConfig;
-use crate::types::{LinkId, Zxid};
+use crate::types::{Instant, LinkId, Zxid};
 
 /// Stores the snapshots that a member receives.
 pub(crate) struct MemberStore<D: Disk> {
@@ -107,6 +109,7 @@ impl<D: Disk> IncomingSnapshot<D> {
 /// Fails if a thread cannot be spawned.
 pub(crate) fn background_thread<D: Disk>(
     on_done: impl Fn(DiskDone) + Send + 'static,
+    slow_syncs: Arc<SlowSyncs>,
 ) -> io::Result<impl Fn(BackgroundWork<D>) + Send + 'static> {
     let (sender, receiver) = mpsc::channel::<BackgroundWork<D>>();
     let run = move || {
@@ -123,11 +126,18 @@ pub(crate) fn background_thread<D: Disk>(
     };
     std::thread::Builder::new().name("log background".to_owned()).spawn(run)?;
     // Checkpoints and marks have a thread of their own, because a learner's search must not wait for a sync.
-    let (checkpoints, receiver) = mpsc::channel::<BackgroundWork<D>>();
-    let run = move || receiver.into_iter().for_each(|work| drop(work.run()));
+    let (checkpoints, receiver) = mpsc::channel::<(BackgroundWork<D>, Instant)>();
+    let run = move || {
+        for (work, requested) in receiver {
+            slow_syncs.wait(requested);
+            work.run();
+        }
+    };
     std::thread::Builder::new().name("checkpoint".to_owned()).spawn(run)?;
     Ok(move |work| match work {
-        BackgroundWork::Checkpoint(_) | BackgroundWork::SyncMark(_) => drop(checkpoints.send(work)),
+        BackgroundWork::Checkpoint(_) | BackgroundWork::SyncMark(_) => {
+            drop(checkpoints.send((work, clock::mono())))
+        }
         BackgroundWork::Search(_) | BackgroundWork::Free(_) => drop(sender.send(work)),
     })
 }

@@ -561,12 +561,14 @@ fn create_handles<M: StateMachine>(
     let on_done = move |done| {
         core.push(CoreMessage::Disk(vec![done]));
     };
-    worker.set_background(ensemble::store::background_thread(on_done).map_err(spawn_failure)?);
+    let slow_syncs = Arc::default();
+    let background = ensemble::store::background_thread(on_done, Arc::clone(&slow_syncs));
+    worker.set_background(background.map_err(spawn_failure)?);
     let branch = worker.history_lock();
     let log = worker.storage().reader();
     Ok(Handles {
         executor: Arc::new(CallerRunsExecutor::new(inbox)),
-        disk: Arc::new(DiskService::new(worker, metrics, settings)),
+        disk: Arc::new(DiskService::new(worker, metrics, settings, slow_syncs)),
         branch,
         log,
     })

@@ -22,6 +22,7 @@ use super::executor::Submit;
 use super::log_activity::LogActivity;
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
+use super::slow_syncs::SlowSyncs;
 use super::snapshot_service::RestoreError;
 use super::snapshots::LogService;
 use crate::config::settings;
@@ -69,8 +70,9 @@ impl<D: Disk> DiskService<D> {
         worker: MemberWorker<D>,
         metrics: Arc<Metrics>,
         settings: settings::StorageSettings,
+        slow_syncs: Arc<SlowSyncs>,
     ) -> DiskService<D> {
-        let activity = LogActivity::new(metrics, settings);
+        let activity = LogActivity::new(metrics, settings, slow_syncs);
         DiskService { inbox: Queue::default(), worker: Mutex::new(worker), activity }
     }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tracing::{error, info, warn};
 
 use super::append_timing::{self, AppendBatch};
+use super::slow_syncs::SlowSyncs;
 use crate::config::settings;
 use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::{clock, medium};
@@ -25,12 +26,23 @@ pub(crate) struct LogActivity {
     metrics: Arc<Metrics>,
     busy: AtomicBool,
     has_written: AtomicBool,
+    slow_syncs: Arc<SlowSyncs>,
 }
 
 impl LogActivity {
     /// Creates the tracker for an idle log.
-    pub(crate) fn new(metrics: Arc<Metrics>, settings: settings::StorageSettings) -> LogActivity {
-        LogActivity { settings, metrics, busy: AtomicBool::new(false), has_written: AtomicBool::new(false) }
+    pub(crate) fn new(
+        metrics: Arc<Metrics>,
+        settings: settings::StorageSettings,
+        slow_syncs: Arc<SlowSyncs>,
+    ) -> LogActivity {
+        LogActivity {
+            settings,
+            metrics,
+            busy: AtomicBool::new(false),
+            has_written: AtomicBool::new(false),
+            slow_syncs,
+        }
     }
 
     /// Runs `work` with the log marked as busy, and records its duration.
@@ -44,6 +56,7 @@ impl LogActivity {
         self.busy.store(false, Ordering::Relaxed);
         self.has_written.store(true, Ordering::Relaxed);
         if transactions > 0 {
+            self.slow_syncs.record_append(begun, took);
             let batch = AppendBatch { transactions, begun, took, queued_at: since };
             append_timing::measure(&self.metrics, &self.settings, &batch);
         }
@@ -135,7 +148,7 @@ mod tests {
                 max_write_queue_poll_time,
                 ..settings::StorageSettings::default()
             };
-            LogActivity::new(Arc::default(), settings)
+            LogActivity::new(Arc::default(), settings, Arc::default())
         };
         let now = clock::mono();
         assert_eq!(activity(0, None).group_commit_delay(1, now), None);

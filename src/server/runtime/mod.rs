@@ -68,6 +68,7 @@ mod log_activity;
 pub(crate) mod message;
 pub(crate) mod queue;
 pub(crate) mod restore;
+pub(crate) mod slow_syncs;
 pub(crate) mod snapshot_service;
 pub(crate) mod snapshots;
 pub(crate) mod standalone;

@@ -108,7 +108,7 @@ impl Rig {
         let rules = MemberWorkerConfig { tree, window: 0, snapshot_size_factor: None };
         let worker = MemberWorker::standalone(found.storage, &found.lineage, found.durable, policy, rules);
         let metrics = Arc::default();
-        let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone());
+        let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone(), Arc::default());
         let config = ReplicaConfig::standalone(&settings, 1);
         let node = Node::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
         let inbox = Arc::new(Queue::default());
