@@ -22,7 +22,7 @@ use crate::storage::{
 use crate::tree::{Spawn, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::txn::{DIGEST_VERSION, Record, kind};
-use crate::types::Zxid;
+use crate::types::{StatPersisted, Zxid};
 use crate::zab::{DurableState, Proposal};
 use std::collections::VecDeque;
 
@@ -166,6 +166,16 @@ impl<'a> DiskLoader<'a> {
     }
 }
 
+/// Returns the last transaction that has changed a znode or its children. `/zookeeper/config` can have the zxid that
+/// starts an epoch, which is not a transaction.
+fn last_change_of(stat: &StatPersisted) -> Zxid {
+    [stat.mzxid, stat.pzxid]
+        .map(Zxid)
+        .into_iter()
+        .filter(|zxid| zxid.counter() != 0)
+        .fold(Zxid::ZERO, Zxid::max)
+}
+
 impl SnapshotVisitor for DiskLoader<'_> {
     type Error = RebuildError;
 
@@ -176,7 +186,7 @@ impl SnapshotVisitor for DiskLoader<'_> {
 
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Znodes);
-        self.last_change = self.last_change.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+        self.last_change = self.last_change.max(last_change_of(&node.stat));
         self.seen_changes.record(Zxid(node.stat.czxid));
         self.seen_changes.record(Zxid(node.stat.mzxid));
         self.rebuild.node(node)
@@ -467,4 +477,24 @@ fn load_database<D: Disk>(
         lineage,
     };
     Ok(DatabaseWithWindow { start, window })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_of_the_configuration_is_no_change_and_hides_none() {
+        let (change, version) = (Zxid::new(1, 20), Zxid::new(2, 0));
+        let config = StatPersisted { mzxid: version.0, ..StatPersisted::default() };
+        assert_eq!(last_change_of(&config), Zxid::ZERO);
+        assert_eq!(last_change_of(&StatPersisted { pzxid: change.0, ..config }), change);
+
+        // This is what a release up to 0.6.0 has stored, and sends as a leader.
+        let mut stored = crate::lineage::Lineage::default();
+        stored.record_change(version);
+        assert!(!stored.has_never_changed());
+        let recovered = LineageTracker::recovered(stored, Zxid::new(2, 5), change);
+        assert_eq!(recovered.lineage().last_change(), change);
+    }
 }

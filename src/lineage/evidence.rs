@@ -28,8 +28,9 @@ pub(crate) struct ReadableHistory {
 impl Lineage {
     /// Returns whether the history is known to consist of nothing but sessions and failed requests.
     pub(crate) fn has_never_changed(&self) -> bool {
-        // `/zookeeper/config` can have the zxid that starts an epoch, which is not a transaction.
-        self.last_change == Zxid::ZERO || (self.last_change.counter() == 0 && self.base == Zxid::ZERO)
+        // The start of an epoch proves nothing. Releases up to 0.6.0 take that zxid from `/zookeeper/config`, where it
+        // hides any earlier change.
+        self.last_change == Zxid::ZERO
     }
 
     /// Returns whether `other` lacks a transaction of this history from before `epoch`.

@@ -73,7 +73,8 @@ impl LineageTracker {
     /// in the snapshot's znodes.
     pub(crate) fn recovered(mut stored: Lineage, snapshot: Zxid, last_change: Zxid) -> LineageTracker {
         // If such a change still exists, the replay finds it.
-        if stored.last_change > snapshot {
+        // The start of an epoch is no change, although releases up to 0.6.0 have stored it as one.
+        if stored.last_change > snapshot || stored.last_change.counter() == 0 {
             stored.last_change = Zxid::ZERO;
         }
         stored.record_change(last_change);

@@ -19,7 +19,7 @@ use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, is_full};
 use crate::types::{Zxid, mutant};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// More than one set is kept because an interrupted synchronization is followed by another installation.
 const KEPT_SETS: usize = 3;
@@ -118,31 +118,21 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
     let move_all = || {
         let is_kept = has_data && !mutant::on("replaced-files-deleted");
         let last_copy = last_copy::incomplete(disk, dirs)?;
-        let is_wanted_in_place = last_copy::is_wanted_in_place(disk, dirs)?;
         let set = match &last_copy {
-            None if is_kept && !is_wanted_in_place => if_possible(open_set(disk, dirs))?,
+            None if is_kept => if_possible(open_set(disk, dirs))?,
             set => set.clone(),
-        };
-        let put_away = |file: &Path, folder: Option<PathBuf>| match move_file(disk, file, folder.as_deref())?
-        {
-            Some(()) => Ok(()),
-            None if last_copy.is_some() || is_wanted_in_place => last_copy::keep_in_place(disk, file),
-            None => disk.remove(file),
         };
         let lineage = dirs.snap().join(names::LINEAGE);
         let lineage = disk.exists(&lineage)?.then_some(&lineage);
         for file in snapshots.iter().map(|snapshot| &snapshot.path).chain(lineage) {
-            put_away(file, set.as_ref().map(Dirs::snap))?;
+            move_file(disk, file, set.as_ref().map(Dirs::snap).as_deref())?;
         }
         for log in &logs {
-            put_away(&log.path, set.as_ref().map(Dirs::log))?;
+            move_file(disk, &log.path, set.as_ref().map(Dirs::log).as_deref())?;
         }
         // The new names become durable before the old ones disappear.
         for folder in set.iter().chain([dirs]).flat_map(Dirs::folders) {
             let _names = disk.sync_dir(&folder)?;
-        }
-        if is_wanted_in_place {
-            last_copy::complete_in_place(disk, dirs)?;
         }
         match set {
             Some(set) if last_copy.is_some() => last_copy::complete(disk, &set),
@@ -153,15 +143,18 @@ pub(super) fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()
     move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
 }
 
-/// Moves `file` into `folder`. Returns `None` and leaves the file where it is if there is no room for it.
-fn move_file<D: Disk>(disk: &D, file: &Path, folder: Option<&Path>) -> io::Result<Option<()>> {
-    let Some(folder) = folder else { return Ok(None) };
+/// Moves `file` into `folder`, or removes it if there is no room for it.
+fn move_file<D: Disk>(disk: &D, file: &Path, folder: Option<&Path>) -> io::Result<()> {
+    let Some(folder) = folder else { return disk.remove(file) };
     match if_possible(disk.rename(file, &folder.join(file.file_name().unwrap_or_default()))) {
+        Ok(Some(())) => Ok(()),
+        Ok(None) => disk.remove(file),
         // `version-2` is a mount point, or a link to another file system.
         Err(e) if e.kind() == io::ErrorKind::CrossesDevices => {
-            if_possible(copy_again(disk, file, folder))?.map(|()| disk.remove(file)).transpose()
+            if_possible(copy_again(disk, file, folder))?;
+            disk.remove(file)
         }
-        result => result,
+        Err(e) => Err(e),
     }
 }
 

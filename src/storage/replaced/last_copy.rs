@@ -5,10 +5,6 @@
 //! an empty set. The installation of a snapshot, or the repair of damaged files, then moves the files there instead
 //! of to its usual place.
 //!
-//! There may be no room for a set, or no permission to create one, and `version-2` may be a file system of its own.
-//! A file that cannot be moved stays in `version-2`, and gets the prefix [`IN_PLACE_PREFIX`], which neither Oxkeeper
-//! nor ZooKeeper reads or purges.
-//!
 //! # Invariants
 //!
 //! * A set accepts files only while it has the empty file [`names::INCOMPLETE`]. A move that recovery completes
@@ -21,17 +17,11 @@ use crate::storage::Storage;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::{self, Dirs, LAST_COPY_PREFIX};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const README: &str = "These are the files that this server had before it followed a leader that lacked some of their \
     data. They may be the last copy of that data. Compare them with the ensemble using `oxkeeper diff`. Then move \
     this directory, and the directory of the same name in dataLogDir, off this disk.\n";
-
-/// Begins the names of the files that are kept in `version-2`, such as `last-copy-1.log.100000001`.
-pub(in crate::storage) const IN_PLACE_PREFIX: &str = LAST_COPY_PREFIX;
-
-/// An empty file beside the snapshots, which takes the place of an incomplete set that could not be created.
-const IN_PLACE_MARKER: &str = "last-copy-incomplete";
 
 /// Makes sure that a set is waiting for files, and returns its directory in `dataDir`.
 pub(crate) fn begin<D: Disk>(storage: &Storage<D>) -> Result<PathBuf> {
@@ -52,33 +42,8 @@ fn begin_in<D: Disk>(disk: &D, dirs: &Dirs) -> Result<PathBuf> {
         let _ = disk.replace(&set.data().join(names::README), README.as_bytes());
         Ok(set)
     };
-    let mark_in_place = |_| disk.replace(&dirs.snap().join(IN_PLACE_MARKER), b"").map(|_| dirs.snap());
-    let place = create().map(|set| set.data().to_owned()).or_else(mark_in_place);
-    place.map_err(|e| StorageError::io("cannot keep the old files in", dirs.data(), &e))
-}
-
-/// Returns whether the files must be kept although [`begin`] could not create a set for them.
-pub(super) fn is_wanted_in_place<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<bool> {
-    disk.exists(&dirs.snap().join(IN_PLACE_MARKER))
-}
-
-/// Renames `file` within its directory, with the lowest number that overwrites nothing.
-pub(super) fn keep_in_place<D: Disk>(disk: &D, file: &Path) -> io::Result<()> {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let mut number = 1_u64;
-    loop {
-        let target = file.with_file_name(format!("{IN_PLACE_PREFIX}{number}.{name}"));
-        if !disk.exists(&target)? {
-            return disk.rename(file, &target);
-        }
-        number += 1;
-    }
-}
-
-/// Ends the effect of [`is_wanted_in_place`]. The new names of the files must already be durable.
-pub(super) fn complete_in_place<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<()> {
-    disk.remove(&dirs.snap().join(IN_PLACE_MARKER))?;
-    disk.sync_dir(&dirs.snap()).map(drop)
+    let set = create().map_err(|e| StorageError::io("cannot keep the old files in", dirs.data(), &e))?;
+    Ok(set.data().to_owned())
 }
 
 /// Returns the set that is waiting for files, if there is one.
@@ -99,19 +64,13 @@ pub(in crate::storage) fn complete<D: Disk>(disk: &D, set: &Dirs) -> io::Result<
     disk.sync_dir(set.data()).map(drop)
 }
 
-/// Returns the directories of all sets that hold any file of a history, and then the files that are kept in place.
+/// Returns the directories of all sets that hold any file of a history.
 pub(crate) fn kept<D: Disk>(disk: &D, dirs: &Dirs) -> Vec<PathBuf> {
     let numbers = set_numbers(disk, dirs, LAST_COPY_PREFIX).unwrap_or_default();
     let folders =
         numbers.into_iter().flat_map(|number| numbered_dirs(dirs, LAST_COPY_PREFIX, number).folders());
     let filled = folders.filter(|folder| disk.list(folder).is_ok_and(|files| !files.is_empty()));
-    let sets = filled.filter_map(|folder| Some(folder.parent()?.to_owned()));
-    let in_place = dirs.folders().flat_map(|folder| {
-        let names = disk.list(&folder).unwrap_or_default().into_iter().map(|file| file.name);
-        let kept = names.filter(|name| name.starts_with(IN_PLACE_PREFIX) && name != IN_PLACE_MARKER);
-        kept.map(move |name| folder.join(name))
-    });
-    sets.chain(in_place).collect()
+    filled.filter_map(|folder| Some(folder.parent()?.to_owned())).collect()
 }
 
 #[cfg(test)]
@@ -120,6 +79,7 @@ mod tests {
     use crate::disk::mem::MemDisk;
     use crate::storage::{replaced, set_aside};
     use crate::types::Zxid;
+    use std::path::Path;
 
     fn with_files(content: u8) -> (MemDisk, Dirs) {
         let disk = MemDisk::new();
@@ -167,29 +127,6 @@ mod tests {
             replaced::trim(&disk, &dirs, 10_000);
             assert_whole(&disk.crash_losing_all(), &dirs);
         }
-    }
-
-    #[test]
-    fn files_stay_in_place_if_no_set_can_be_created() {
-        let home = tempfile::tempdir().unwrap();
-        let disk = crate::os::disk::RealDisk::new();
-        let dirs = Dirs::new(home.path(), home.path());
-        disk.create_dir_all(&dirs.snap()).unwrap();
-        // A dangling link makes the creation of the directory fail, also for root.
-        std::os::unix::fs::symlink("missing/set", home.path().join("last-copy-1")).unwrap();
-        for content in ["first", "second"] {
-            std::fs::write(dirs.log().join("log.1"), content).unwrap();
-            assert_eq!(begin_in(&disk, &dirs).unwrap(), dirs.snap());
-            replaced::set_aside(&disk, &dirs, Zxid(9)).unwrap();
-        }
-        // Without evidence, the next installation uses an ordinary set.
-        std::fs::write(dirs.log().join("log.1"), "third").unwrap();
-        replaced::set_aside(&disk, &dirs, Zxid(9)).unwrap();
-        let mut files = kept(&disk, &dirs);
-        files.sort();
-        let contents: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
-        assert_eq!(contents, ["first", "second"]);
-        assert!(names::logs(&disk, &dirs.log()).unwrap().is_empty());
     }
 
     #[test]
