@@ -19,9 +19,11 @@ use clap::Args;
 
 use crate::cli::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
+use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
+use crate::storage::replaced::last_copy;
 use crate::storage::{Dirs, StorageError};
 use crate::tool::owner::act_as_owner;
 
@@ -147,12 +149,23 @@ fn refuse_existing(directory: &Path, what: &'static str) -> Result<(), InitError
     Err(InitError::Exists { what, directory: directory.to_owned() })
 }
 
-/// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`.
+/// Removes any existing `myid` and `version-2` from the directory, and creates an empty `version-2`. A last copy
+/// in there stays, like one beside it.
 fn prepare(directory: &Path) -> io::Result<()> {
     ignore_not_found(fs::remove_file(directory.join("myid")))?;
-    ignore_not_found(fs::remove_dir_all(directory.join(names::VERSION_DIR)))?;
+    let database = directory.join(names::VERSION_DIR);
+    let entries = RealDisk::new().list(&database).unwrap_or_default();
+    if entries.iter().any(|entry| last_copy::is_set(&entry.name)) {
+        for entry in entries.iter().filter(|entry| !last_copy::is_set(&entry.name)) {
+            let path = database.join(&entry.name);
+            if entry.is_dir { fs::remove_dir_all(path) } else { fs::remove_file(path) }?;
+        }
+        File::open(&database)?.sync_all()?;
+    } else {
+        ignore_not_found(fs::remove_dir_all(&database))?;
+    }
     ignore_not_found(fs::remove_dir_all(directory.join(RESTORING)))?;
-    fs::create_dir_all(directory.join(names::VERSION_DIR))?;
+    fs::create_dir_all(database)?;
     File::open(directory)?.sync_all()
 }
 
@@ -234,6 +247,17 @@ mod tests {
         assert_eq!(done, Ok(()));
         assert!(printed.starts_with("Force enabled") && printed.contains("No myid provided"), "{printed}");
         assert!(!old.exists() && folder.path().join("data/initialize").exists());
+    }
+
+    #[test]
+    fn force_keeps_a_last_copy() {
+        let folder = tempfile::tempdir().unwrap();
+        let old = folder.path().join("log/version-2/log.1");
+        let kept = folder.path().join("log/version-2/last-copy-1/version-2/log.1");
+        fs::create_dir_all(kept.parent().unwrap()).unwrap();
+        [&old, &kept].iter().for_each(|file| fs::write(file, "x").unwrap());
+        assert_eq!(init(folder.path(), &args(None, true)).0, Ok(()));
+        assert!(!old.exists() && kept.exists());
     }
 
     #[test]

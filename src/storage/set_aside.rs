@@ -92,8 +92,7 @@ impl RelearnMarker {
         let written = disk.replace(&path, format!("{}\n", self.reason).as_bytes());
         let _written = written.map_err(|e| StorageError::io("cannot write", &path, &e))?;
         move_files(disk, &dirs.oxkeeper(), &log, |name| names::HISTORY_METADATA.contains(&name))?;
-        // The operator is advised to delete a set of damaged files, so an earlier last copy must not join it.
-        let is_current = |name: &str| !name.starts_with(last_copy::IN_PLACE_PREFIX);
+        let is_current = |name: &str| !last_copy::is_set(name);
         move_files(disk, &dirs.log(), &log, is_current)?;
         move_files(disk, &dirs.snap(), &snap, is_current)?;
         if let Some(set) = kept {

@@ -5,6 +5,10 @@
 //! an empty set. The installation of a snapshot, or the repair of damaged files, then moves the files there instead
 //! of to its usual place.
 //!
+//! The files must be able to get there by renaming, because a copy might not fit. If `version-2` is a file system of
+//! its own, or if the directories cannot be created beside it, the set is therefore created inside `version-2`.
+//! Neither Oxkeeper nor ZooKeeper reads or purges a directory there.
+//!
 //! # Invariants
 //!
 //! * A set accepts files only while it has the empty file [`names::INCOMPLETE`]. A move that recovery completes
@@ -17,7 +21,7 @@ use crate::storage::Storage;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::{self, Dirs, LAST_COPY_PREFIX};
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const README: &str = "These are the files that this server had before it followed a leader that lacked some of their \
     data. They may be the last copy of that data. Compare them with the ensemble using `oxkeeper diff`. Then move \
@@ -30,32 +34,58 @@ pub(crate) fn begin<D: Disk>(storage: &Storage<D>) -> Result<PathBuf> {
 }
 
 fn begin_in<D: Disk>(disk: &D, dirs: &Dirs) -> Result<PathBuf> {
-    let create = || -> io::Result<Dirs> {
-        if let Some(set) = incomplete(disk, dirs)? {
-            return Ok(set);
-        }
-        let newest = set_numbers(disk, dirs, LAST_COPY_PREFIX)?.pop().unwrap_or(0);
-        let set = numbered_dirs(dirs, LAST_COPY_PREFIX, newest.saturating_add(1));
-        create_set(disk, &set)?;
-        let _marked = disk.replace(&set.data().join(names::INCOMPLETE), b"")?;
-        // The files are worth keeping even if there is no room for their description.
-        let _ = disk.replace(&set.data().join(names::README), README.as_bytes());
-        Ok(set)
+    let create = || match incomplete(disk, dirs)? {
+        Some(set) => Ok(set),
+        None if dirs.folders().any(|folder| is_own_mount(disk, &folder)) => create_in(disk, &inside(dirs)),
+        None => create_in(disk, dirs).or_else(|_| create_in(disk, &inside(dirs))),
     };
     let set = create().map_err(|e| StorageError::io("cannot keep the old files in", dirs.data(), &e))?;
     Ok(set.data().to_owned())
 }
 
+/// Returns the parents of the sets that are inside `version-2`.
+fn inside(dirs: &Dirs) -> Dirs {
+    Dirs::new(&dirs.snap(), &dirs.log())
+}
+
+/// Returns whether no file can be renamed from `folder` to its parent. The kernel reports that before it looks for the
+/// file. Device numbers would not reveal a bind mount.
+fn is_own_mount<D: Disk>(disk: &D, folder: &Path) -> bool {
+    let missing = format!("{}probe", names::TEMP_PREFIX);
+    let renamed = disk.rename(&folder.join(&missing), &folder.with_file_name(&missing));
+    renamed.is_err_and(|e| e.kind() == io::ErrorKind::CrossesDevices)
+}
+
+fn create_in<D: Disk>(disk: &D, parents: &Dirs) -> io::Result<Dirs> {
+    let newest = set_numbers(disk, parents, LAST_COPY_PREFIX)?.pop().unwrap_or(0);
+    let set = numbered_dirs(parents, LAST_COPY_PREFIX, newest.saturating_add(1));
+    create_set(disk, &set)?;
+    let _marked = disk.replace(&set.data().join(names::INCOMPLETE), b"")?;
+    // The files are worth keeping even if there is no room for their description.
+    let _ = disk.replace(&set.data().join(names::README), README.as_bytes());
+    Ok(set)
+}
+
 /// Returns the set that is waiting for files, if there is one.
 pub(in crate::storage) fn incomplete<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Option<Dirs>> {
-    let numbers = match set_numbers(disk, dirs, LAST_COPY_PREFIX) {
-        // A server that may only enter its data directories has no sets.
-        Err(e) if e.kind() == io::ErrorKind::PermissionDenied => return Ok(None),
-        numbers => numbers?,
-    };
-    let Some(&newest) = numbers.last() else { return Ok(None) };
-    let set = numbered_dirs(dirs, LAST_COPY_PREFIX, newest);
-    Ok(disk.exists(&set.data().join(names::INCOMPLETE))?.then_some(set))
+    for parents in [dirs, &inside(dirs)] {
+        let newest = match set_numbers(disk, parents, LAST_COPY_PREFIX) {
+            // A server that may only enter its data directories has no sets in them.
+            Err(e) if matches!(e.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotFound) => None,
+            numbers => numbers?.pop(),
+        };
+        if let Some(set) = newest.map(|number| numbered_dirs(parents, LAST_COPY_PREFIX, number))
+            && disk.exists(&set.data().join(names::INCOMPLETE))?
+        {
+            return Ok(Some(set));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether an entry of `version-2` with this name is a set, and so no part of the current history.
+pub(crate) fn is_set(name: &str) -> bool {
+    name.starts_with(LAST_COPY_PREFIX)
 }
 
 /// Closes a set. The new names of its files must already be durable.
@@ -64,13 +94,23 @@ pub(in crate::storage) fn complete<D: Disk>(disk: &D, set: &Dirs) -> io::Result<
     disk.sync_dir(set.data()).map(drop)
 }
 
-/// Returns the directories of all sets that hold any file of a history.
+/// Returns the directories of all sets that hold any file of a history. That includes those inside a `version-2` that
+/// a restore has set aside.
 pub(crate) fn kept<D: Disk>(disk: &D, dirs: &Dirs) -> Vec<PathBuf> {
-    let numbers = set_numbers(disk, dirs, LAST_COPY_PREFIX).unwrap_or_default();
-    let folders =
-        numbers.into_iter().flat_map(|number| numbered_dirs(dirs, LAST_COPY_PREFIX, number).folders());
-    let filled = folders.filter(|folder| disk.list(folder).is_ok_and(|files| !files.is_empty()));
-    filled.filter_map(|folder| Some(folder.parent()?.to_owned())).collect()
+    let entries = |parent: &Path, is_wanted: fn(&str) -> bool| -> Vec<PathBuf> {
+        let found = disk.list(parent).unwrap_or_default().into_iter();
+        let mut paths: Vec<_> = found.filter(|e| is_wanted(&e.name)).map(|e| parent.join(e.name)).collect();
+        paths.sort();
+        paths
+    };
+    let mut parents = vec![dirs.data().to_owned(), dirs.data_log().to_owned()];
+    parents.dedup();
+    for root in parents.clone() {
+        parents.extend(entries(&root, |name| name.starts_with(names::VERSION_DIR)));
+    }
+    let is_filled =
+        |set: &PathBuf| disk.list(&set.join(names::VERSION_DIR)).is_ok_and(|files| !files.is_empty());
+    parents.iter().flat_map(|parent| entries(parent, is_set)).filter(is_filled).collect()
 }
 
 #[cfg(test)]
@@ -79,7 +119,8 @@ mod tests {
     use crate::disk::mem::MemDisk;
     use crate::storage::{replaced, set_aside};
     use crate::types::Zxid;
-    use std::path::Path;
+    use std::fs;
+    use std::os::unix::fs::symlink;
 
     fn with_files(content: u8) -> (MemDisk, Dirs) {
         let disk = MemDisk::new();
@@ -126,6 +167,47 @@ mod tests {
             disk.set_capacity(Some(disk.used()));
             replaced::trim(&disk, &dirs, 10_000);
             assert_whole(&disk.crash_losing_all(), &dirs);
+        }
+    }
+
+    #[test]
+    fn a_set_that_cannot_be_beside_the_live_files_is_whole_inside_their_directory() {
+        for (is_other_file_system, is_damaged) in [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let (home, memory) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+            let disk = crate::os::disk::RealDisk::new();
+            let dirs = Dirs::new(home.path(), home.path());
+            disk.create_dir_all(&dirs.oxkeeper()).unwrap();
+            if is_other_file_system {
+                symlink(memory.path(), dirs.snap()).unwrap();
+                assert!(
+                    is_own_mount(&disk, &dirs.snap()) || disk.is_same_file_system(home.path(), memory.path())
+                );
+            } else {
+                disk.create_dir_all(&dirs.snap()).unwrap();
+                assert!(!is_own_mount(&disk, &dirs.snap()));
+            }
+            if !is_own_mount(&disk, &dirs.snap()) {
+                // A dangling link makes the creation of the directory fail, also for root.
+                symlink("missing/set", home.path().join("last-copy-1")).unwrap();
+            }
+            let files = ["snapshot.0", "log.1"];
+            files.iter().for_each(|name| fs::write(dirs.snap().join(name), name).unwrap());
+            let set = begin_in(&disk, &dirs).unwrap();
+            assert_eq!(set, dirs.snap().join("last-copy-1"));
+            if is_damaged {
+                set_aside::set_aside(&disk, &dirs, 1, "a flipped bit").unwrap();
+            } else {
+                replaced::keep_namesake(&disk, &dirs, Zxid::ZERO).unwrap();
+                replaced::set_aside(&disk, &dirs, Zxid::ZERO).unwrap();
+            }
+            for name in files {
+                assert_eq!(fs::read_to_string(set.join("version-2").join(name)).unwrap(), name);
+            }
+            assert_eq!((kept(&disk, &dirs), incomplete(&disk, &dirs).unwrap()), (vec![set], None));
+            let restored = home.path().join("version-2.before-restore-1");
+            fs::rename(dirs.snap(), &restored).unwrap();
+            assert_eq!(kept(&disk, &dirs), [restored.join("last-copy-1")]);
         }
     }
 
