@@ -51,12 +51,15 @@ impl LogActivity {
     /// something else. `since` holds the times at which they were queued for the disk thread.
     pub(crate) fn measure<T>(&self, transactions: usize, since: &[Instant], work: impl FnOnce() -> T) -> T {
         let step = if transactions > 0 { Step::DiskAppend } else { Step::DiskOther };
+        if transactions > 0 {
+            self.slow_syncs.begin_append();
+        }
         self.busy.store(true, Ordering::Relaxed);
         let (done, begun, took) = self.timed(step, work);
         self.busy.store(false, Ordering::Relaxed);
         self.has_written.store(true, Ordering::Relaxed);
         if transactions > 0 {
-            self.slow_syncs.record_append(begun, took);
+            self.slow_syncs.end_append(begun, took);
             let batch = AppendBatch { transactions, begun, took, queued_at: since };
             append_timing::measure(&self.metrics, &self.settings, &batch);
         }
