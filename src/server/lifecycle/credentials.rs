@@ -54,7 +54,6 @@ pub(crate) fn watch(
         problems.extend(owner.state().shared().and_then(|shared| session_secrets::file_problem(shared)));
         problems
     })?;
-    repeat(monitor, ProblemSource::PeerTickets, peer_ticket_problems)?;
     repeat(monitor, ProblemSource::Keytabs, || {
         static WARNED: Once = Once::new();
         if let Some(warning) = missing_copy_warning() {
@@ -73,6 +72,8 @@ fn watch_connections(monitor: &Arc<ServerMonitor>) -> io::Result<()> {
     let owner = Arc::clone(monitor);
     let mut rounds = 0_u64;
     repeat(monitor, ProblemSource::Connections, move || {
+        // Tickets arrive in the background, so no reload marks the time to look. This check does not block.
+        owner.record_problems(ProblemSource::PeerTickets, peer_ticket_problems());
         let state = owner.state();
         let Some(shared) = state.shared() else { return Vec::new() };
         // A client can become denied without a reload, by joining a group.

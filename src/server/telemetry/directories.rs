@@ -34,20 +34,22 @@ pub(crate) fn watch(dirs: &Dirs, state: &Arc<ServerState>, metrics: &Arc<Metrics
     let metrics = Arc::clone(metrics);
     let run = move || {
         let disk = RealDisk::new();
-        let mut next_note = clock::mono();
+        let mut noted_ms = 0;
         while !state.is_stopped() {
             metrics.own.damaged_sets_kept.set(u64::from(set_aside::count(&disk, &dirs)));
             metrics.own.damaged_tails_kept.set(cut::count_damaged(&disk, &dirs) as u64);
             let last_backup = backup_status::read_last_backup(&disk, &dirs);
             *metrics.last_backup.lock() = last_backup;
-            let now = clock::mono();
+            // Backups judge the note by the wall clock, so a step of that clock makes it due.
+            let now_ms = clock::wall_ms();
+            let is_due = |noted_ms| Duration::from_millis(now_ms.abs_diff(noted_ms)) >= NOTE_AGE;
             // After a failure, backups report the time of their last transaction instead.
-            if now >= next_note
+            if is_due(noted_ms)
                 && sync_point(&state, &metrics).is_some_and(|point| point.write(&disk, &dirs).is_ok())
             {
-                next_note = now + NOTE_AGE;
+                noted_ms = now_ms;
             }
-            thread::sleep(if now >= next_note { RETRY_INTERVAL } else { CHECK_INTERVAL });
+            thread::sleep(if is_due(noted_ms) { RETRY_INTERVAL } else { CHECK_INTERVAL });
         }
     };
     thread::Builder::new().name("directories".to_owned()).spawn(run).map(drop)
