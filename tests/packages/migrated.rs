@@ -103,6 +103,11 @@ fn the_installer_takes_over_only_empty_mount_points() {
 }
 
 #[test]
+fn an_upgrade_can_be_taken_back_after_the_conffile_was_edited_or_deleted() {
+    assert_passes("changed_conffile", "has_dpkg");
+}
+
+#[test]
 fn the_playbooks_read_the_real_output_of_status() {
     assert_passes("status_readers", "true");
 }

@@ -2,6 +2,8 @@
 # playbook_checks.sh: the cases of migrated.sh that run the playbooks' shell functions against real servers and a real KDC.
 
 MEMBER_SCRIPTS=$PWD/packaging/ansible/playbooks/files/member
+DEB_FILES=$PWD/packaging/deb
+CONFFILE=/etc/needrestart/conf.d/oxkeeper.conf
 
 # as_playbook COMMANDS: runs them as one action of apply. This host has no systemd, so a running service is assumed.
 as_playbook() {
@@ -165,4 +167,43 @@ new_files() {
     refuses '^error .* hdfs/zk1.test' plan_new_files
     configure sessionRequireClientSASLAuth=true
     as_playbook '! authenticate zk1.test:2181 && [ -s "$REJECTED_LOGIN" ]'
+}
+
+has_dpkg() { hash dpkg dpkg-deb; }
+
+# build_deb VERSION: a package with the real conffile and one other file.
+build_deb() {
+    install -D -m 644 "$DEB_FILES/needrestart.conf" "deb$CONFFILE"
+    install -D -m 644 -t deb/DEBIAN "$DEB_FILES/conffiles"
+    mkdir -p deb/usr/share/oxkeeper
+    echo "$1" > deb/usr/share/oxkeeper/version
+    printf '%s\n' 'Package: oxkeeper' "Version: $1" 'Architecture: all' 'Maintainer: none' 'Description: none' > deb/DEBIAN/control
+    chmod -R a+rX deb
+    dpkg-deb -Znone -b deb "$1.deb"
+}
+
+take_back_upgrade() {
+    as_playbook '. "$0/package.sh"; quietly() { "$@"; }; PACKAGE=2.deb; mkdir -p "$PENDING"
+        save_package && dpkg -i --force-confold 2.deb && restore_package'
+    grep -x 1 /usr/share/oxkeeper/version
+}
+
+changed_conffile() {
+    mkdir -p /var/lib/dpkg/{info,updates}
+    touch /var/lib/dpkg/status
+    build_deb 1
+    build_deb 2
+    dpkg -i 1.deb
+    take_back_upgrade
+    cmp "$DEB_FILES/needrestart.conf" "$CONFFILE"
+
+    dpkg -i 1.deb
+    echo '# An edit.' >> "$CONFFILE"
+    take_back_upgrade
+    dpkg -i 1.deb
+    grep 'An edit' "$CONFFILE"
+
+    rm "$CONFFILE"
+    take_back_upgrade
+    [ ! -e "$CONFFILE" ]
 }

@@ -46,7 +46,8 @@ provide_package() {
 # Releases up to 0.3.0 can neither describe a member nor count its znodes.
 can_adopt() { [[ $(oxkeeper setup --describe 2>&1) != *'unexpected argument'* ]]; }
 
-# Copies the installed package, because package managers do not keep the file that it came from.
+# Copies the installed package, because package managers do not keep the file that it came from. The files in /etc are
+# left out, because the administrator may have edited or deleted them. They stay as they are when the copy is installed.
 save_package() (
     local root=$PENDING/root script
     [ ! -e "$PENDING/previous" ] || return 0
@@ -55,12 +56,12 @@ save_package() (
     if [[ $PACKAGE = *.deb ]]; then
         rm -rf "$root" && mkdir -p "$root/DEBIAN" || return 1
         # Sites may exclude documentation from their installations, and /lib may be a link.
-        dpkg -L oxkeeper | while read -r path; do
+        dpkg -L oxkeeper | grep -v '^/etc/' | while read -r path; do
             [ ! -f "$path" ] || { mkdir -p "$root${path%/*}" && cp -pP "$path" "$root$path"; } || exit 1
         done || return 1
         dpkg -s oxkeeper | grep -vE '^(Status|Config-Version):' | sed '/^Conffiles:/,/^[^ ]/{/^Conffiles:/d; /^ /d}' \
             > "$root/DEBIAN/control"
-        for script in conffiles md5sums preinst postinst prerm postrm; do
+        for script in md5sums preinst postinst prerm postrm; do
             [ ! -e "/var/lib/dpkg/info/oxkeeper.$script" ] || cp -p "/var/lib/dpkg/info/oxkeeper.$script" "$root/DEBIAN/$script"
         done
         quietly dpkg-deb -Znone -b "$root" "$PENDING/saving" && rm -r "$root" || return 1
