@@ -269,13 +269,21 @@ new_disks() {
     mount_new_disk $DATA
     mount_new_disk $logs
     touch $logs/foreign
-    refuses "zk cannot write to $logs" installer --dry-run
+    refuses "zk cannot write to $logs" installer
     rm $logs/foreign
     accepts "would change: $logs" installer --dry-run
     [ "$(stat -c %U $DATA $logs | xargs)" = 'root root' ]
     accepts "changed: $logs" installer
     [ "$(stat -c %U:%a $DATA $logs $DATA/lost+found | xargs)" = 'zk:700 zk:700 root:700' ]
     accepts 'Nothing changed' installer
+
+    # Only the unit gives the service this group, and the site has prepared both directories for it.
+    echo hadoop:x:1300: >> /etc/group
+    echo Group=hadoop >> /etc/systemd/system/oxkeeper.service
+    chown root:hadoop $DATA $logs
+    chmod 775 $DATA $logs
+    accepts 'Nothing changed' installer
+    [ "$(stat -c %U:%G $DATA $logs | xargs)" = 'root:hadoop root:hadoop' ]
 }
 
 server_line_readers() {

@@ -403,25 +403,31 @@ is_new_disk() {
         contents=$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found) && [ -z "$contents" ]
 }
 
-# claim_directory PATH: gives a newly mounted disk to the service. Any other directory keeps its owner, because it may be
-# shared, or be the mount point of a disk that is not mounted.
-claim_directory() {
-    [ -d "$1" ] && [ ! -e "$1/version-2" ] && [ "$(stat -Lc %u "$1")" != "$(id -u "$account")" ] || return 0
-    if is_writable "$1"; then return 0; fi
-    if is_new_disk "$1"; then
-        $dry_run || { chown "$account:$(id -g "$account")" "$1/" && chmod 0700 "$1/"; } || fail "$1 could not be given to $account"
-        echo "$changed: $1" >> "$changes"
-    # The unit may give the service a group that its account lacks, but myid is written with the account alone.
-    elif [ "$1" = "${data%/}" ] || [ -z "$(find "$1/" -maxdepth 0 -perm -g+w ! -gid 0)" ]; then
-        fail "$account cannot write to $1, which belongs to $(stat -Lc %U "$1"), so nothing was installed.
-If its disk is not mounted yet, mount it. Otherwise, unless other programs use the directory, run: chown $account: '$1'"
-    fi
+# is_left_to_group PATH: the unit may give the service a group that its account lacks. myid must then be in place, because it
+# is written with the account alone.
+is_left_to_group() {
+    [ -n "$(find "$1/" -maxdepth 0 -perm -g+w ! -gid 0)" ] && { [ "$1" != "${data%/}" ] || is_same myid "$1/myid"; }
 }
 
+# needs_claim PATH: whether it is a newly mounted disk. Any other directory keeps its owner, because it may be shared, or be
+# the mount point of a disk that is not mounted. The script fails if the service cannot use such a directory.
+needs_claim() {
+    [ -d "$1" ] && [ ! -e "$1/version-2" ] && [ "$(stat -Lc %u "$1")" != "$(id -u "$account")" ] || return 1
+    if is_writable "$1" || is_left_to_group "$1"; then return 1; fi
+    is_new_disk "$1" || fail "$account cannot write to $1, which belongs to $(stat -Lc %U "$1"), so nothing was installed.
+If its disk is not mounted yet, mount it. Otherwise, unless other programs use the directory, run: chown $account: '$1'"
+}
+
+# Gives newly mounted disks to the service. Both directories are examined first, so that a refusal changes neither.
 claim_directories() {
-    claim_directory "${data%/}"
     data_log=$(directories "$([ -e "$new/zoo.cfg" ] && echo zoo.cfg || echo "$config")" | sed -n '2s|/*$||p')
-    case $data_log in "${data%/}") ;; /*) claim_directory "$data_log" ;; esac
+    set --
+    if needs_claim "${data%/}"; then set -- "${data%/}"; fi
+    case $data_log in "${data%/}") ;; /*) if needs_claim "$data_log"; then set -- "$@" "$data_log"; fi ;; esac
+    for disk in "$@"; do
+        $dry_run || { chown "$account:$(id -g "$account")" "$disk/" && chmod 0700 "$disk/"; } || fail "$disk could not be given to $account"
+        echo "$changed: $disk" >> "$changes"
+    done
 }
 
 create_directories() {
