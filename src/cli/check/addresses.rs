@@ -43,7 +43,8 @@ impl HostNameProblem {
     fn remedy(&self) -> &'static str {
         match self {
             HostNameProblem::OnlyLoopback(_) => {
-                "map the name to the machine's real address in /etc/hosts, or set quorumListenOnAllIPs=true"
+                "map the name to the machine's real address in /etc/hosts; quorumListenOnAllIPs=true also helps, \
+                 unless a client port is bound to the same name"
             }
             HostNameProblem::FirstNotLocal(_) => {
                 "correct the host name, or set quorumListenOnAllIPs=true if that address is forwarded \

@@ -1,4 +1,4 @@
-//! Warns if this member listens only on loopback, where members on other hosts cannot reach it.
+//! Warns if this member listens only on loopback or link-local addresses, where members on other hosts cannot reach it.
 //!
 //! A host's own name often resolves to loopback through `/etc/hosts`, or through `nss-myhostname` before the
 //! host has an address. The other members' names may not resolve yet when the port is bound, so the
@@ -14,7 +14,7 @@ use crate::net::peering::names::KnownHost;
 use crate::peer::ElectionAddress;
 use crate::types::ServerId;
 
-/// The address that the election port is bound to, if it has only loopback addresses and no warning has been
+/// The address that the election port is bound to, if it has only such addresses and no warning has been
 /// logged yet.
 #[derive(Debug, Default)]
 pub(super) struct LoopbackWarning(Mutex<Option<IpAddr>>);
@@ -31,25 +31,34 @@ impl LoopbackWarning {
         let known = |name: &ElectionAddress| KnownHost::named(&name.host).last_known(name.port).ok();
         let addresses: Vec<SocketAddr> = names.iter().filter_map(known).flatten().collect();
         if let Some((own, remote)) = self.take_conflict(&addresses) {
+            let kind = if is_link_local(own) { "link-local" } else { "loopback" };
             warn!(
-                "election: this member listens only on the loopback address {own}, so {member} at {remote} \
-                 cannot connect to it; map the host in this member's server line to its network address, \
-                 for example in /etc/hosts, or set quorumListenOnAllIPs=true, and then restart this member"
+                "election: this member listens only on the {kind} address {own}, so {member} at {remote} \
+                 cannot connect to it from another machine; map the host in this member's server line to its \
+                 network address, for example in /etc/hosts, and then restart this member"
             );
         }
     }
 
     /// Returns this member's loopback address and the other member's address, if the warning is due.
     fn take_conflict(&self, other: &[SocketAddr]) -> Option<(IpAddr, IpAddr)> {
-        let is_local = |at: &SocketAddr| at.ip().to_canonical().is_loopback() || at.ip().is_unspecified();
+        let is_local = |at: &SocketAddr| is_unroutable(at) || at.ip().is_unspecified();
         let remote = other.first().filter(|_| !other.iter().any(is_local))?;
         Some((self.0.lock().take()?, remote.ip()))
     }
 }
 
 fn only_loopback(bound: &[SocketAddr]) -> Option<IpAddr> {
-    let is_loopback = bound.iter().all(|at| at.ip().to_canonical().is_loopback());
-    bound.first().filter(|_| is_loopback).map(SocketAddr::ip)
+    bound.first().filter(|_| bound.iter().all(is_unroutable)).map(SocketAddr::ip)
+}
+
+fn is_unroutable(at: &SocketAddr) -> bool {
+    at.ip().to_canonical().is_loopback() || is_link_local(at.ip())
+}
+
+/// An interface has such an address before it is configured.
+fn is_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
 #[cfg(test)]
@@ -73,6 +82,13 @@ mod tests {
         let expected = (IpAddr::from([127, 0, 0, 2]), IpAddr::from([192, 0, 2, 12]));
         assert_eq!(warning.take_conflict(&at("192.0.2.12")), Some(expected));
         assert_eq!(warning.take_conflict(&at("192.0.2.13")), None);
+    }
+
+    #[test]
+    fn a_link_local_address_is_reported_unless_the_other_member_has_one_too() {
+        let warning = bound_to("fe80::1");
+        assert_eq!(warning.take_conflict(&at("fe80::2")), None);
+        assert!(warning.take_conflict(&at("192.0.2.12")).is_some());
     }
 
     #[test]
