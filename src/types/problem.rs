@@ -175,7 +175,7 @@ kinds! {
         "find the largest subtrees on the Usage page and delete znodes, or add memory";
     LastCopyKept "last_copy_kept" Critical Degraded Restartable
         "this member has set files aside that have data which its leader lacked, and may be the last copy of it",
-        "compare the last-copy-* directories with the ensemble, using oxkeeper diff; then move them off the disk";
+        "compare last-copy-* in dataDir or its version-2 with the ensemble, using oxkeeper diff; then move them off the disk";
     DamagedFilesKept "damaged_files_kept" Warning Degraded Restartable
         "damaged files were set aside",
         "check the disk, then remove version-2.damaged-*";
