@@ -56,7 +56,7 @@ save_package() (
     if [[ $PACKAGE = *.deb ]]; then
         rm -rf "$root" && mkdir -p "$root/DEBIAN" || return 1
         # Sites may exclude documentation from their installations, and /lib may be a link.
-        dpkg -L oxkeeper | grep -v '^/etc/' | while read -r path; do
+        dpkg -L oxkeeper | sed '\|^/etc/|d' | while read -r path; do
             [ ! -f "$path" ] || { mkdir -p "$root${path%/*}" && cp -pP "$path" "$root$path"; } || exit 1
         done || return 1
         dpkg -s oxkeeper | grep -vE '^(Status|Config-Version):' | sed '/^Conffiles:/,/^[^ ]/{/^Conffiles:/d; /^ /d}' \
