@@ -116,7 +116,7 @@ impl Encounter<'_> {
         };
         if check == LeaderCheck::Overruled {
             OldFiles::Copied
-        } else if self.may_relay_lag(comparison.theirs) {
+        } else if self.may_relay_lag(comparison.theirs) || self.is_about_to_hand_over(&comparison) {
             OldFiles::Continued
         } else if comparison.shows_missing_data(self.readability) {
             // A restore gives up later data on purpose, which is nothing to report.
@@ -130,6 +130,18 @@ impl Encounter<'_> {
         } else {
             OldFiles::Continued
         }
+    }
+
+    /// Returns whether the leader doubts its tree, and this member is a successor that can repair it. Such a leader hands
+    /// over before its first proposal, so fetching its snapshot would replace the right tree with the wrong one.
+    fn is_about_to_hand_over(&self, comparison: &Comparison<'_>) -> bool {
+        let Comparison { log, own, theirs } = *comparison;
+        theirs.is_tree_in_doubt
+            && !own.is_tree_in_doubt
+            && !self.offer.is_relayed
+            && self.readability == Readability::Whole
+            && theirs.lineage.contains(own.lineage.last()) == Some(true)
+            && !log.contradicts(theirs)
     }
 
     /// Like [`Comparison::shows_missing_data`], for a leader without a lineage.

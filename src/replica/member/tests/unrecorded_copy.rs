@@ -222,3 +222,20 @@ fn a_wait_that_only_the_accepted_epoch_causes_is_reported_and_costs_no_vote() {
     cluster.start(1);
     assert!(!cluster.servers[&1].member.refuses_leader());
 }
+
+#[test]
+fn a_leader_whose_tree_is_in_doubt_does_not_replace_the_tree_that_can_repair_it() {
+    let mut cluster = with_data(2);
+    write_snapshot(&mut cluster);
+    // As after ZooKeeper and a careless purge: only the digests show that member 3 lacks the first epoch.
+    for disk in cluster.disks.values() {
+        let files = disk.state().names.into_keys();
+        let is_removed =
+            |path: &PathBuf| path.to_string_lossy().contains("oxkeeper") || path.ends_with("log.100000001");
+        files.filter(is_removed).for_each(|path| disk.remove(&path).unwrap());
+    }
+    restart(&mut cluster, &[1, 3]);
+    assert!(cluster.servers[&3].roles.iter().any(|change| change.role == ServerRole::Leader));
+    assert!(cluster.exists(1, "/old-1-0") && cluster.exists(3, "/old-1-0"));
+    assert!(kept(&cluster).is_empty());
+}
