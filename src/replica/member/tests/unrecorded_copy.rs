@@ -236,6 +236,10 @@ fn a_leader_whose_tree_is_in_doubt_does_not_replace_the_tree_that_can_repair_it(
     }
     restart(&mut cluster, &[1, 3]);
     assert!(cluster.servers[&3].roles.iter().any(|change| change.role == ServerRole::Leader));
-    assert!(cluster.exists(1, "/old-1-0") && cluster.exists(3, "/old-1-0"));
+    assert!(cluster.exists(1, "/old-1-0"));
+    assert!(
+        cluster.servers[&3].roles.iter().any(has_diverged),
+        "the successor's digest exposes the wrong tree"
+    );
     assert!(kept(&cluster).is_empty());
 }
