@@ -7,7 +7,8 @@
 //! # Invariants
 //!
 //! * The old history stays intact until the snapshot has been durably renamed to its final name. From then on
-//!   recovery uses the new snapshot, even if files of the old history still exist.
+//!   recovery uses the new snapshot, even if files of the old history still exist. The exception is a last copy on a
+//!   full disk, whose snapshot is moved away first if the new one would overwrite it.
 //! * No log record of the old history is ever replayed on top of the new snapshot.
 
 use super::error::Result;

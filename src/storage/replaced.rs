@@ -94,12 +94,22 @@ fn copy_again<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
     copy(disk, file, folder).inspect_err(|_| drop(disk.remove(&target)))
 }
 
-/// Copies a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
+/// A copy is preferred, because it leaves the old history usable if the installation is interrupted. After a move, the
+/// member may have to repair itself, but the file still exists.
+fn copy_or_move<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
+    if if_possible(copy_again(disk, file, folder))?.is_none() {
+        disk.rename(file, &folder.join(file.file_name().unwrap_or_default()))?;
+        let _named = disk.sync_dir(folder)?;
+    }
+    Ok(())
+}
+
+/// Keeps a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
 pub(super) fn keep_namesake<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
     for old in names::snapshots(disk, &dirs.snap())?.iter().filter(|old| old.zxid == zxid) {
         let copied = last_copy::incomplete(disk, dirs).and_then(|kept| match kept {
             // The logs of a last copy may have no other snapshot to start from, so it also needs the empty one.
-            Some(set) => copy_again(disk, &old.path, &set.snap()),
+            Some(set) => copy_or_move(disk, &old.path, &set.snap()),
             None if zxid == Zxid::ZERO => Ok(()),
             None => copy_again(disk, &old.path, &open_set(disk, dirs)?.snap()),
         });

@@ -171,6 +171,15 @@ mod tests {
     }
 
     #[test]
+    fn a_snapshot_with_the_leaders_zxid_is_kept_although_no_copy_fits() {
+        let (disk, dirs) = with_files(1);
+        begin_in(&disk, &dirs).unwrap();
+        disk.set_capacity(Some(disk.used()));
+        install(&disk, &dirs, Zxid::ZERO).unwrap();
+        assert_whole(&disk.crash_losing_all(), &dirs);
+    }
+
+    #[test]
     fn a_set_that_cannot_be_beside_the_live_files_is_whole_inside_their_directory() {
         for (is_other_file_system, is_damaged) in [(false, false), (false, true), (true, false), (true, true)]
         {
