@@ -205,8 +205,9 @@ impl KeytabFile {
         let loaded_at = cached.loaded_at;
         drop(cached);
         let principal = self.own_key(&newest).principal();
-        // An old ticket must not confirm an outdated file. One from after the change may confirm a lower key
-        // version, which a principal has after it was created again.
+        // A ticket that was issued before the file was loaded may use an outdated key, so it confirms the file only
+        // if it uses the highest key version of all files. A later ticket uses the KDC's current key, whose version
+        // can be lower than before if the principal was deleted and created again.
         let is_recent = issued > loaded_at;
         let highest: Vec<_> = if is_recent { &newest } else { &merged }.newest_keys(&principal).collect();
         let mut keys = Keytab::clone(&newest);

@@ -31,12 +31,13 @@ impl TlsNotice {
 
     /// Returns the text for a report that already names `key`.
     pub(crate) fn text_under(&self, key: &str) -> String {
-        match self {
-            TlsNotice::Warning(warning) | TlsNotice::MissingList(warning) if matches!(&warning.subject, NoticeSubject::Setting(name) if name == key) => {
-                warning.text.clone()
-            }
-            _ => self.to_string(),
+        if let TlsNotice::Warning(warning) | TlsNotice::MissingList(warning) = self
+            && let NoticeSubject::Setting(name) = &warning.subject
+            && name == key
+        {
+            return warning.text.clone();
         }
+        self.to_string()
     }
 }
 

@@ -12,10 +12,10 @@ use crate::auth::enforce;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
 use crate::error::ExitCode;
+use crate::kerberos;
 use crate::kerberos::krb5_conf::Krb5Conf;
 use crate::kerberos::pool::AuthThreadPool;
 use crate::kerberos::server::{KerberosMetrics, SaslServer};
-use crate::kerberos::{self};
 use crate::metrics::Metrics;
 use crate::server::failure::ServerFailure;
 

@@ -37,7 +37,8 @@ impl QueuedHeartbeats {
         if gap >= HEARTBEAT_TIMEOUT {
             self.distrusted = senders.map(|sender| (sender, now + DISTRUST)).collect();
         } else if gap >= INTERRUPTION {
-            // Nothing was read during the gap, so it does not show that a backlog has ended.
+            // The distrust expires when heartbeats slow down. This pause was the reader's and not the sender's, so
+            // it must not count toward that.
             self.distrusted.values_mut().for_each(|until| *until = *until + gap);
         }
         self.distrusted.retain(|_, until| now < *until);
