@@ -23,8 +23,8 @@ use crate::wire;
 
 const LATENCY_ROWS: [&str; 2] = ["disk-p50", "disk-p99"];
 const VALUE: [u8; 10_000] = [b'd'; 10_000];
-/// Time for the syncs with which a server follows its last write.
-const SETTLE: Duration = Duration::from_secs(5);
+/// Time for the syncs with which a server follows its last write. Oxkeeper's checkpoint can take six seconds to begin.
+const SETTLE: Duration = Duration::from_secs(12);
 
 /// A warm ensemble on hard disks.
 struct Ensemble {
