@@ -311,8 +311,7 @@ fn another_binary_or_host_does_not_continue_a_run() {
 
 fn assert_generated(root: &Path) {
     let record = Record::load(&root.join(report::RECORD)).unwrap();
-    let rows = verdict::lines(&record).iter().map(|line| line.row.id).collect();
-    report::check_complete(&Plan { rows, ..Plan::PUBLISHED }, &record).unwrap();
+    report::check_complete(&Plan::PUBLISHED, &record).unwrap();
     for (file, generated) in [(report::PAGE, report::markdown(&record)), (report::CHART, plot::svg(&record))]
     {
         let published = fs::read_to_string(root.join(file)).unwrap();

@@ -2,8 +2,7 @@
 //!
 //! # Invariants
 //!
-//! * Only a complete run is published, and it replaces the whole page. If rows have been added to the benchmark
-//!   since, the page names them.
+//! * Only a complete run is published, and it replaces the whole page.
 //! * The page contains no host name and no local path.
 
 use std::fmt::Write as _;
@@ -15,7 +14,7 @@ use crate::kind::Kind;
 use crate::plot;
 use crate::record::{Record, Run};
 use crate::results::Plan;
-use crate::rows::{Goal, MAIN_ROWS, ROWS, Row};
+use crate::rows::{Goal, MAIN_ROWS, Row};
 use crate::verdict::{JUDGED, Line, Verdict, lines};
 use crate::warm::Ending;
 
@@ -46,15 +45,9 @@ pub fn check_complete(plan: &Plan, record: &Record) -> io::Result<()> {
 pub fn publish(record: &Record, root: &Path) -> io::Result<()> {
     check_complete(&Plan::PUBLISHED, record)?;
     record.save(&root.join(RECORD))?;
-    println!("written: {RECORD}");
-    generate(record, root)
-}
-
-/// Writes the page and the chart for a record that has been published.
-pub fn generate(record: &Record, root: &Path) -> io::Result<()> {
     fs::write(root.join(PAGE), markdown(record))?;
     fs::write(root.join(CHART), plot::svg(record))?;
-    println!("written: {PAGE}, {CHART}");
+    println!("written: {RECORD}, {PAGE}, {CHART}");
     Ok(())
 }
 
@@ -89,9 +82,6 @@ pub fn markdown(record: &Record) -> String {
     let _ = writeln!(page, "\n## The run\n\n* {summary}\n* Measured on {}", dates.join(" and "));
     for condition in &record.conditions {
         let _ = writeln!(page, "* {condition}");
-    }
-    for row in ROWS.iter().filter(|row| row.is_published && record.row(row.id).is_none()) {
-        let _ = writeln!(page, "* Not measured, because the row is newer than this run: *{}*", row.title);
     }
     page + "\n" + include_str!("method.md")
 }

@@ -95,7 +95,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         list if list.contains(&"--report") => {
-            Record::load(&root().join(report::RECORD)).and_then(|record| report::generate(&record, root()))
+            Record::load(&root().join(report::RECORD)).and_then(|record| report::publish(&record, root()))
         }
         list if list.contains(&"--help") => {
             print!("{HELP}");
