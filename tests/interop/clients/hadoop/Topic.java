@@ -11,6 +11,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.ElectionNotNeededException;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /** A Kafka client for the topic "orders", whose only partition has replicas on the brokers 0 and 1. */
@@ -55,7 +56,8 @@ final class Topic extends Actor {
             return true;
         } catch (ExecutionException e) {
             e.printStackTrace();
-            return false;
+            // The controller's periodic rebalancing may have elected the broker first.
+            return e.getCause() instanceof ElectionNotNeededException;
         }
     }
 }
