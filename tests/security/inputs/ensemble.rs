@@ -238,8 +238,9 @@ impl Ensemble {
     pub fn has_problem(&self) -> bool {
         let prefixes =
             ["krb5_", "restart_", "peer_tickets_", "keytab_", "startup_file", "certificate_", "crl_"];
-        self.running().any(|member| {
-            member.ask("hlth").map_or(true, |list| prefixes.iter().any(|kind| list.contains(kind)))
-        })
+        // The count of refused clients is no problem, but has a field `keytab_age` for five minutes.
+        let is_problem =
+            |line: &str| !line.starts_with("Turned away:") && prefixes.iter().any(|kind| line.contains(kind));
+        self.running().any(|member| member.ask("hlth").map_or(true, |list| list.lines().any(is_problem)))
     }
 }
