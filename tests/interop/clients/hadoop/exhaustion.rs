@@ -71,10 +71,31 @@ fn exhaust_descriptors(field: &mut Testbed<'_>, active: &mut Actor) {
     assert_still_active(field, active);
 }
 
+/// Creates znodes until even the smallest is refused, and returns their paths.
+///
+/// The capacity can grow meanwhile. Filling that room with the smallest znodes would take so many transactions that
+/// their snapshots would fill the disk, so the larger size is always tried first.
+fn fill_memory(job: &mut Wire) -> Vec<String> {
+    let mut paths = job.fill(500_000).unwrap();
+    for number in 0..SNAP_COUNT * 2 {
+        let path = format!("/filler-{number}");
+        let is_refused = |bytes| match job.create(&path, &vec![7; bytes], 0).unwrap() {
+            0 => false,
+            -1 => true,
+            code => panic!("{path}: error {code}"),
+        };
+        if [10_000, 1].into_iter().all(is_refused) {
+            return paths;
+        }
+        paths.push(path);
+    }
+    panic!("the smallest znodes are never refused");
+}
+
 /// Also fails over while the memory is full, to an elector that has no session yet. Returns that elector.
 fn exhaust_memory(field: &mut Testbed<'_>, mut active: Actor) -> Actor {
     let mut job = connect(field.group.member(1)).unwrap();
-    let paths = [500_000, 10_000, 1].map(|bytes| job.fill(bytes).unwrap()).concat();
+    let paths = fill_memory(&mut job);
     let mut next = elector(field, "namenode2");
     next.ask("join", "standby");
     assert_still_active(field, &mut active);
