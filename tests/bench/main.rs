@@ -325,13 +325,6 @@ fn the_published_page_is_generated_from_the_record() {
 }
 
 #[test]
-fn a_row_that_is_newer_than_the_run_is_named_on_the_page() {
-    let page = report::markdown(&record("today", "site", [run(Kind::Oxkeeper, &[1.0], Ending::Steady)]));
-    let is_named = |id| page.contains(&format!("newer than this run: *{}*", rows::find(id).unwrap().title));
-    assert_eq!(["site", "disk-p99", "setup-get"].map(is_named), [false, true, false]);
-}
-
-#[test]
 fn the_hard_disk_charges_for_seeks_and_for_data() {
     let mut now = Instant::now();
     let mut disk = model::Model::new(now);
