@@ -5,8 +5,9 @@
 
 use super::{Check, Observation, View};
 use crate::book::id;
+use crate::net::MemberIndex;
 use oxkeeper::txn::{decode, kind};
-use oxkeeper::types::ServerRole;
+use oxkeeper::types::{Generation, ServerRole, Zxid};
 
 pub struct SameDigest;
 
@@ -17,6 +18,7 @@ impl Check for SameDigest {
 
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         match seen {
+            Observation::Delivered { who, tree } if is_late_commit(view, *who, tree.last_zxid()) => Ok(()),
             Observation::Delivered { who, tree } => {
                 let last = tree.last_zxid();
                 match view.history.digest_at(last.0) {
@@ -48,4 +50,12 @@ impl Check for SameDigest {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns whether a promotion has discarded `zxid`, and the member still follows the lost site. A member that was cut
+/// off from both sites cannot know of the promotion, and applies the commits that the network delivers afterwards. Its
+/// tree is compared again once it has joined the new leader.
+fn is_late_commit(view: &View<'_>, who: MemberIndex, zxid: Zxid) -> bool {
+    let own = Generation::of(view.book.members[who].epoch);
+    view.history.was_discarded(zxid.0) && view.book.leaders.keys().any(|epoch| Generation::of(*epoch) > own)
 }
