@@ -168,6 +168,8 @@ fn a_counter_that_cannot_be_advanced_is_reported() {
 fn the_times_and_zxids_of_audit_znode_are_points_for_restore() {
     for layout in ["java", "mrs", "json"] {
         let scene = Fixture::start(layout);
+        // An archive begins with the newest snapshot, which must be older than the points to restore.
+        scene.back_up();
         scene.create("/app", CreateMode::Persistent);
         scene.set("/app", b"new");
         scene.delete("/app");
