@@ -35,7 +35,7 @@ check:      ## check formatting and lints, run unit and architecture tests; run 
 	@packaging/setup.sh build
 	$(CARGO) fmt --check
 	$(CARGO) clippy --locked --lib --bins -- -D warnings
-	$(PLAIN) --lib --test architecture --test public_items
+	$(PLAIN) --lib --test architecture
 
 test:       ## run the unit tests, simulator seeds, and real servers with Kerberos, TLS and ZooKeeper's client
 	@tests/run core

@@ -56,7 +56,7 @@ pub mod storage;
 
 pub mod admin;
 pub mod audit;
-mod backup;
+pub mod backup;
 pub mod cli;
 pub mod client;
 mod history;
@@ -66,4 +66,4 @@ pub mod net;
 pub mod os;
 pub mod server;
 pub mod tls;
-mod tool;
+pub mod tool;

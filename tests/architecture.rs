@@ -7,7 +7,6 @@
 //! * There are no import cycles between the modules of the crate, or between the files of a module in `ACYCLIC`.
 //! * The parts of `server` import each other only in the order of `SERVER_PARTS`.
 //! * Backup and recovery do not print.
-//! * Deprecated items are defined in files named `deprecated.rs`.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
 #[path = "support/sources.rs"]
@@ -87,7 +86,6 @@ const ACYCLIC: &[&str] = &[
 /// The submodules of `server`. Each may import only from those before it.
 const SERVER_PARTS: &[&str] = &[
     "failure",
-    "log_targets",
     "runtime",
     "tls",
     "ensemble",
@@ -307,17 +305,6 @@ fn backup_and_recovery_do_not_print() {
         .flat_map(lines)
         .filter(|line| words.iter().any(|word| line.text.contains(word)))
         .map(|line| format!("{}:{}: return a value, and let cli print it", line.file.display(), line.number))
-        .collect();
-    assert_no_problems(&problems);
-}
-
-#[test]
-fn deprecated_items_have_files_of_their_own() {
-    let problems: Vec<String> = ALLOWED
-        .iter()
-        .flat_map(|(module, _)| lines(module))
-        .filter(|line| line.text.contains("#[deprecated") && !line.file.ends_with("deprecated.rs"))
-        .map(|line| format!("{}:{}: move this item to a deprecated.rs", line.file.display(), line.number))
         .collect();
     assert_no_problems(&problems);
 }

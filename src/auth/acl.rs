@@ -247,8 +247,8 @@ pub(crate) fn masked(list: &[Acl]) -> Vec<Acl> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::DigestAlgorithm;
     use super::*;
+    use crate::config::settings::DigestAlgorithm;
     use crate::os::clock::thread_cpu_time;
     use crate::types::perms;
 

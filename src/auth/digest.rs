@@ -9,8 +9,7 @@ use sha1::Digest;
 use sha3::digest::ExtendableOutput;
 use zeroize::Zeroizing;
 
-pub use crate::config::settings::DigestAlgorithm;
-use crate::config::settings::DigestCharsets;
+use crate::config::settings::{DigestAlgorithm, DigestCharsets};
 
 /// Returns the digest ID for credentials of the form `user:password`.
 pub fn generate(algorithm: DigestAlgorithm, user_password: &str) -> String {

@@ -25,8 +25,8 @@ mod x509;
 
 pub use acl::{AclCaller, all_of, any_of, fix_up};
 pub(crate) use acl::{AclChecks, CheckOutcome, is_super, masked};
+pub use digest::generate as generate_digest;
 pub(crate) use digest::may_reveal_password;
-pub use digest::{DigestAlgorithm, generate as generate_digest};
 
 pub use x509::identities as x509_identities;
 pub(crate) use x509::is_subject as is_x509_subject;

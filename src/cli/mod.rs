@@ -22,7 +22,6 @@ pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod connection;
 pub(crate) mod container;
-mod deprecated;
 pub(crate) mod diff;
 pub(crate) mod directories;
 pub(crate) mod doctor;
@@ -73,9 +72,6 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
-pub use deprecated::archive;
-#[expect(deprecated)]
-pub use deprecated::fault;
 use exit::ExitStatus;
 
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.

@@ -10,6 +10,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
 /// A password, digest or passphrase from the configuration. Code that tries to display one does not compile:
@@ -42,7 +43,7 @@ impl Secret {
     /// the lengths differ.
     pub(crate) fn matches(&self, proof: &[u8]) -> bool {
         let text = self.0.as_bytes();
-        text.len() == proof.len() && openssl::memcmp::eq(text, proof)
+        text.ct_eq(proof).into()
     }
 }
 

@@ -192,7 +192,6 @@ impl<D: Disk> MemberWorker<D> {
     }
 
     /// Lets the member that owns `shared` report the room on this disk to its leader, as a server's does.
-    #[cfg(feature = "internal-api")]
     pub fn report_room_to(&self, shared: &crate::replica::Shared) {
         shared.track_room_to_lead(self.storage().room_to_lead());
     }

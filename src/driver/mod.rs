@@ -15,7 +15,6 @@
 //! * A full disk loses nothing. Transactions that could not be written are kept and retried.
 //! * A snapshot received from a leader does not replace any local data until it is complete.
 
-#[cfg_attr(not(feature = "internal-api"), allow(unreachable_pub))] // only the simulator uses it from outside
 mod assemble;
 mod checkpoint;
 mod exact;
@@ -33,11 +32,7 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use crate::types::random::SplitMix64;
-#[cfg(feature = "internal-api")]
 pub use assemble::{MemberOptions, RecoveredMember};
-#[cfg(not(feature = "internal-api"))]
-pub(crate) use assemble::{MemberOptions, RecoveredMember};
 pub use history_lock::HistoryLock;
 pub(crate) use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};

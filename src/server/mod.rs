@@ -8,7 +8,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`failure`], [`log_targets`] | the errors that stop a server, and the names in its log |
+//! | [`failure`] | the errors that stop a server |
 //! | [`runtime`] | the core loop, the disk and snapshot threads, and the state that they publish |
 //! | [`tls`] | the keys and certificates of all ports |
 //! | [`ensemble`] | the connections and files of an ensemble member |
@@ -36,7 +36,6 @@ pub(crate) mod ensemble;
 mod failure;
 pub(crate) mod fair_share;
 pub(crate) mod lifecycle;
-mod log_targets;
 pub(crate) mod runtime;
 pub(crate) mod telemetry;
 pub(crate) mod tls;

@@ -159,7 +159,6 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Returns the warning of recovery about a damaged log that was not needed.
-    #[cfg(feature = "internal-api")]
     pub fn damage_warning(&self) -> Option<&str> {
         self.unneeded_damage.as_ref().map(|notice| notice.0.as_str())
     }

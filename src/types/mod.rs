@@ -21,7 +21,7 @@ pub mod mutant;
 pub mod path;
 pub(crate) mod problem;
 pub(crate) mod process;
-pub(crate) mod random;
+pub mod random;
 pub(crate) mod rate_limit;
 pub(crate) mod role;
 pub(crate) mod room;

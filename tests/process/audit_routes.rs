@@ -12,8 +12,9 @@ use std::path::PathBuf;
 
 use oxkeeper::admin::console::action::{Action, END_SESSION, TRANSFER};
 use oxkeeper::admin::{Command, Word};
+use oxkeeper::auth::generate_digest;
 use oxkeeper::auth::rules::AdminRole;
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::error::Code;
 use oxkeeper::os::signal::SignalRequest;
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};

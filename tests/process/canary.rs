@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::error::Code;
 use oxkeeper::proto::{AuthSecret, CreateKind, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};

@@ -6,7 +6,8 @@
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::error::Code;
 use oxkeeper::proto::{AddWatchMode, AuthSecret, CreateKind, MultiOp, OpCode, Request, SetWatches};
 use oxkeeper::types::Acl;

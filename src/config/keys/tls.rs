@@ -4,7 +4,6 @@
 
 use super::row::*;
 
-#[allow(unreachable_pub)] // as for the handles themselves
 pub use single::*;
 
 const STORES: ConfigValueKind = word(&["JKS", "PEM", "PKCS12", "BCFKS", ""]);

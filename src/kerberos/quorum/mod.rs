@@ -16,7 +16,6 @@
 
 mod config;
 mod config_check;
-mod deprecated;
 mod held_tickets;
 mod host_names;
 mod judge;
@@ -31,8 +30,6 @@ mod tests;
 pub use config::learner_login;
 pub(crate) use config::{SharedAllowedPrincipals, server_logins};
 pub(crate) use config_check::config_warning;
-#[expect(deprecated)]
-pub use deprecated::{DriveError, drive_learner, drive_server, member_name_mapper};
 pub(crate) use host_names::HostNaming;
 pub use judge::token_verifier;
 pub use learner::{AuthLearner, LearnerStep};

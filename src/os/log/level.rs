@@ -14,7 +14,6 @@ use std::fmt;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{Directive, LevelFilter};
 
-use super::deprecated::TARGET_ALIAS;
 use crate::config::finding::clip;
 
 /// The level names used by log4j, logback, syslog and `java.util.logging`, and the numeric levels of
@@ -119,8 +118,7 @@ impl LogLevel {
     fn add_target(&mut self, target: &str, word: &str) {
         let named = by_name(word);
         let used = named.unwrap_or(LevelFilter::INFO);
-        let current = target.replace(TARGET_ALIAS.0, TARGET_ALIAS.1);
-        let Some(directive) = format!("{current}={used}").parse().ok().filter(|_| is_target(target)) else {
+        let Some(directive) = format!("{target}={used}").parse().ok().filter(|_| is_target(target)) else {
             self.warnings.push(LevelWarning::UnknownTarget(target.to_owned()));
             return;
         };
@@ -197,13 +195,6 @@ mod tests {
         assert_eq!(read("oxkeeper::zab"), ("oxkeeper::zab=trace,info".to_owned(), 0));
         assert_eq!(read("fatal, oxkeeper::zab = all"), ("oxkeeper::zab=trace,error".to_owned(), 0));
         assert_eq!(read("warn,oxkeeper::zab=loud"), ("oxkeeper::zab=info,warn".to_owned(), 1));
-    }
-
-    #[test]
-    fn a_target_of_an_earlier_release_selects_the_same_messages() {
-        let logger = std::any::type_name::<crate::net::peering::connection_log::PeerConnectionLog>();
-        let (module, _) = logger.rsplit_once("::").unwrap();
-        assert_eq!(read("oxkeeper::net::peering::complain=error"), (format!("{module}=error,info"), 0));
     }
 
     proptest! {

@@ -13,7 +13,6 @@
 //!   are dropped, and the number of dropped lines is logged later.
 //! * Each event is exactly one line. Control characters, which may come from clients, are escaped.
 
-mod deprecated;
 mod format;
 mod level;
 mod rolling;

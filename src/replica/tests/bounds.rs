@@ -1,7 +1,7 @@
 //! Tests the limits on how much memory and log space one client's requests can use.
 
 use super::*;
-use crate::auth::DigestAlgorithm;
+use crate::config::settings::DigestAlgorithm;
 use crate::limits::{CLOSE_PATHS_BYTES, IDENTITIES, IDENTITY_BYTES, OUTGOING_HARD, OUTSTANDING_BYTES};
 
 fn with_digest_auth() -> NodeHarness {

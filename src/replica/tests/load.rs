@@ -2,7 +2,7 @@
 //! keep the node busy.
 
 use super::*;
-use crate::auth::DigestAlgorithm;
+use crate::config::settings::DigestAlgorithm;
 use crate::limits::{ACL_CACHED_VERDICTS, REAPED_IN_FLIGHT, STEP_WORK};
 use std::time::Duration;
 

@@ -38,7 +38,7 @@ fn request(op: OpCode) -> Option<Request<'static>> {
 /// `/vault`.
 fn vault(granted: i32) -> (NodeHarness, Arc<Conn>) {
     let mut w = NodeHarness::new(|config| {
-        config.providers.digest = Some(crate::auth::DigestAlgorithm::Sha1);
+        config.providers.digest = Some(crate::config::settings::DigestAlgorithm::Sha1);
     });
     let owner = w.connect();
     owner.add_identities(vec![Id::new("super", "")]);

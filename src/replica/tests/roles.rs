@@ -186,7 +186,7 @@ fn a_forwarded_request_always_ends_in_a_transaction_of_its_own() {
 
 #[test]
 fn a_forwarded_write_has_the_rights_of_its_client() {
-    let mut w = leader(|c| c.providers.digest = Some(crate::auth::DigestAlgorithm::Sha1));
+    let mut w = leader(|c| c.providers.digest = Some(crate::config::settings::DigestAlgorithm::Sha1));
     w.node.handle_forwarded(
         LINK,
         forwarded(77, OpCode::CreateSession.number(), &[0, 0, 16, 0]),

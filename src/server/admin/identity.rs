@@ -296,9 +296,10 @@ mod tests {
     use std::net::SocketAddr;
 
     use super::*;
-    use crate::auth::{DigestAlgorithm, generate_digest};
+    use crate::auth::generate_digest;
     use crate::config::ConfiguredId;
     use crate::config::Secret;
+    use crate::config::settings::DigestAlgorithm;
     use crate::net::http::{Body, HeaderMap, HeaderValue, Method};
     use crate::tls::X509Identity;
 

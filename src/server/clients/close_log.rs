@@ -19,7 +19,6 @@ use crate::metrics::Metrics;
 use crate::net::{CloseReason, Severity};
 use crate::os::clock;
 use crate::replica::{Conn, describe_request};
-use crate::server::log_targets::CONNECTION_CLOSED;
 use crate::server::telemetry::ended_sessions::identity_of;
 use crate::types::turned_away::Cause;
 use crate::types::{Frequency, IntervalLimiter};
@@ -62,7 +61,6 @@ impl CloseLog {
         macro_rules! line {
             ($level:ident) => {
                 $level!(
-                    target: CONNECTION_CLOSED,
                     peer = %conn.peer,
                     conn = conn.id.0,
                     session = session.map(tracing::field::display),

@@ -19,7 +19,6 @@ use tracing::warn;
 
 use crate::config::fair_share::Limit;
 use crate::limits::RESERVED_AHEAD_MS;
-use crate::server::log_targets::FAIR_SHARE_METER;
 use crate::types::{Frequency, Instant, IntervalLimiter, Rate, TokenBucket};
 
 /// The burst that a rate limit allows after an idle period, expressed as milliseconds' worth of the rate.
@@ -71,11 +70,7 @@ impl ActiveLimit {
         }
         let delayed = self.delayed.load(Ordering::Relaxed);
         let refused = self.refused.load(Ordering::Relaxed);
-        warn!(
-            target: FAIR_SHARE_METER,
-            limit = self.limit.name, who, delayed, refused,
-            "limit.{}: {what}", self.limit.name
-        );
+        warn!(limit = self.limit.name, who, delayed, refused, "limit.{}: {what}", self.limit.name);
     }
 }
 

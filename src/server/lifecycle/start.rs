@@ -53,7 +53,6 @@ use crate::server::ensemble::setup::ServerParts;
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::reload::Reloader;
 use crate::server::lifecycle::{audit, credentials, private_tmp, session_secrets, warnings};
-use crate::server::log_targets::START;
 use crate::server::runtime::core_loop::{Core, CoreLoop};
 use crate::server::runtime::disk_thread::{DiskService, DiskThread};
 use crate::server::runtime::ensemble_status::EnsembleStatus;
@@ -325,7 +324,6 @@ impl Starting {
         let window = self.settings.storage.commit_log_count as usize;
         let metrics = Arc::clone(&self.metrics);
         info!(
-            target: START,
             data_dir = %dirs.data().display(), data_log_dir = %dirs.data_log().display(), "recovering"
         );
         tokio::task::spawn_blocking(move || {
@@ -384,7 +382,6 @@ impl Starting {
     fn report_partial_log(&self, start: &LoadedDatabase<RealDisk>) {
         if let Some(notice) = &start.partial_log {
             error!(
-                target: START,
                 "{notice}; loading it because of snapshot.trust.empty; restore a snapshot unless the tree is complete"
             );
             self.metrics.own.history_incomplete.set(1);
@@ -399,13 +396,12 @@ impl Starting {
         let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
         if start.last.epoch() > 0 && !start.lineage.lineage().has_standalone_tail() {
             warn!(
-                target: START,
                 "this standalone server uses the data of an ensemble member; if that ensemble still exists, stop \
                  this server and restore its server lines, because its writes will conflict with the ensemble's"
             );
         }
         if let Some(previous_last) = start.lineage.previous_last() {
-            error!(target: START, "{}", LastCopyWarning::Incomplete(previous_last));
+            error!("{}", LastCopyWarning::Incomplete(previous_last));
             self.metrics.own.history_incomplete.set(1);
         }
         let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
@@ -424,7 +420,7 @@ impl Starting {
         // itself there, but only on the core thread, because connection threads must not block on the disk.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
         running.state.serving_began();
-        info!(target: START, "serving");
+        info!("serving");
         Ok(running)
     }
 
@@ -450,7 +446,7 @@ impl Starting {
         let members = self.settings.quorum.ensemble.members.len();
         let short = Arc::clone(&handles.executor) as Arc<dyn Submit>;
         let running = self.spawn_threads(machine, handles, None, Some(short), Some(status))?;
-        info!(target: START, server = me.0, members, "joining the ensemble");
+        info!(server = me.0, members, "joining the ensemble");
         Ok(running)
     }
 
@@ -613,7 +609,6 @@ fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
         && PortClass::Client.ceiling(limit) < u64::from(max) + 64
     {
         warn!(
-            target: START,
             limit,
             maxCnxns = max,
             "the limit on open files is too low for maxCnxns connections; raise LimitNOFILE"
@@ -624,10 +619,10 @@ fn warn_if_file_limit_is_low(settings: &Settings, open_files: Option<u64>) {
 /// Logs the progress of recovery.
 fn log_progress(progress: LoadProgress) {
     match progress {
-        LoadProgress::Znodes(znodes) => info!(target: START, znodes, "recovering: reading the snapshot"),
+        LoadProgress::Znodes(znodes) => info!(znodes, "recovering: reading the snapshot"),
         LoadProgress::Loaded => {}
         LoadProgress::Transactions(transactions) => {
-            info!(target: START, transactions, "recovering: replaying the log")
+            info!(transactions, "recovering: replaying the log")
         }
     }
 }
@@ -642,12 +637,8 @@ fn recovery_failure(mut error: StorageError) -> ServerFailure {
 
 /// Logs that the member's files are damaged, and what it will do about that. The member still starts.
 fn report_damage(damage: &StorageError) {
+    error!("{damage}. Before you apply this remedy, let this member try to repair itself from the leader");
     error!(
-        target: START,
-        "{damage}. Before you apply this remedy, let this member try to repair itself from the leader"
-    );
-    error!(
-        target: START,
         "this member will not vote. If a majority of the voters is intact, it waits for them to elect a \
          leader, moves its files to version-2.damaged-* and synchronizes from scratch. If a majority of \
          the voters logs such an error, no leader can be elected and waiting will not help: apply the \
@@ -662,19 +653,18 @@ fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
         // Otherwise they belong to an interrupted write, which was never acknowledged and needs no warning.
         // Damage in a log that was not needed points to a failing disk.
         if start.doubtful || start.storage.unneeded_damage.as_ref() == Some(notice) {
-            warn!(target: START, "{notice}");
+            warn!("{notice}");
         } else {
-            info!(target: START, "{notice}");
+            info!("{notice}");
         }
     }
     let (own, ignored) = DigestDifference::describe(&start.differences, start.lineage.lineage().authorship());
     own.iter().for_each(|text| {
-        warn!(target: START, "the digest of the recovered tree differs from the recorded digest: {text}");
+        warn!("the digest of the recovered tree differs from the recorded digest: {text}");
     });
-    ignored.iter().for_each(|text| info!(target: START, "{text}"));
+    ignored.iter().for_each(|text| info!("{text}"));
     let snapshot = start.snapshot.as_ref().map(|s| s.zxid.to_string());
     info!(
-        target: START,
         last_zxid = %start.last,
         snapshot = snapshot.as_deref().unwrap_or("none"),
         replayed = start.replayed,

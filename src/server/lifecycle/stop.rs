@@ -36,7 +36,6 @@ use crate::os::clock;
 use crate::replica::member::MemberInput;
 use crate::server::admission::AdmissionControl;
 use crate::server::lifecycle::reload::Reloader;
-use crate::server::log_targets::STOP;
 use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::message::CoreMessage;
 use crate::server::runtime::queue::Queue;
@@ -156,7 +155,7 @@ impl RunningServer {
         // clients.
         if drain::is_worthwhile(&self.state) {
             let connections = self.state.listeners().connection_count();
-            info!(target: STOP, connections, "closing client connections gradually");
+            info!(connections, "closing client connections gradually");
             drain::close_connections(
                 &self.state,
                 &self.admission,
@@ -174,7 +173,7 @@ impl RunningServer {
         let outcome = status
             .request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Transfer { to: None })));
         if let Ok(Err(why)) = outcome.recv_timeout(limit) {
-            return warn!(target: STOP, "could not transfer the leadership before closing client connections: {why}");
+            return warn!("could not transfer the leadership before closing client connections: {why}");
         }
         let serves_again = || status.role().epoch > epoch && status.serves();
         while !serves_again() && clock::mono().since(begun) < limit {
@@ -189,9 +188,9 @@ impl RunningServer {
         let outcome =
             ensemble_status.request_transfer(|| self.inbox.push(CoreMessage::Member(MemberInput::Stop)));
         match outcome.recv_timeout(Duration::from_millis(HAND_OVER_MS)) {
-            Ok(Ok(())) => info!(target: STOP, "this member has given up its role in the ensemble"),
-            Ok(Err(why)) => warn!(target: STOP, "could not transfer the leadership: {why}"),
-            Err(_) => warn!(target: STOP, "timed out waiting for the leadership transfer"),
+            Ok(Ok(())) => info!("this member has given up its role in the ensemble"),
+            Ok(Err(why)) => warn!("could not transfer the leadership: {why}"),
+            Err(_) => warn!("timed out waiting for the leadership transfer"),
         }
     }
 
@@ -215,12 +214,12 @@ fn flush_timeout(remaining: Duration) -> Duration {
 fn spawn_shutdown_timer(deadline: Instant, code: ExitCode) {
     let watch = move || {
         std::thread::sleep(deadline.since(clock::mono()));
-        error!(target: STOP, "shutdown is taking too long; exiting without waiting for it to complete");
+        error!("shutdown is taking too long; exiting without waiting for it to complete");
         std::thread::sleep(Duration::from_millis(100)); // Allow time for the log line to be written.
         crate::kerberos::exit_immediately(code as u8);
     };
     if let Err(e) = std::thread::Builder::new().name("last-resort".to_owned()).spawn(watch) {
-        warn!(target: STOP, "cannot start the thread that enforces the shutdown timeout: {e}");
+        warn!("cannot start the thread that enforces the shutdown timeout: {e}");
     }
 }
 

@@ -11,7 +11,6 @@ use tokio::sync::Notify;
 use super::monitor::ServerMonitor;
 use super::traffic::with_client_names;
 use crate::auth::Providers;
-use crate::driver::SplitMix64;
 use crate::error::Code;
 use crate::limits::{TOP_REPORTED, TOP_TEXT};
 use crate::metrics::top::truncate;
@@ -20,6 +19,7 @@ use crate::replica::{Conn, Shared};
 use crate::server::auth::roles::AdminRoles;
 use crate::types::Instant;
 use crate::types::load::{Load, LoadReport};
+use crate::types::random::SplitMix64;
 use crate::watch::Watches;
 
 /// Maximum number of records in each watch table that a load report examines. This measures a subtree that has

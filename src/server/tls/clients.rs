@@ -10,7 +10,6 @@ use crate::limits::REPEATED_LOG_LINES;
 use crate::net::PortSecurity;
 use crate::os::clock;
 use crate::server::failure::ServerFailure;
-use crate::server::log_targets::CLIENT_TLS;
 use crate::tls::{ServerTls, TlsError, TlsRole};
 use crate::types::IntervalLimiter;
 
@@ -88,7 +87,7 @@ impl SecureClients {
 
 fn acceptor(settings: &Settings) -> Result<ServerTls, TlsError> {
     let (tls, notices) = ServerTls::new(&settings.tls.client, TlsRole::Client)?;
-    notices.iter().for_each(|notice| warn!(target: CLIENT_TLS, "tls: {notice}"));
+    notices.iter().for_each(|notice| warn!("tls: {notice}"));
     Ok(match settings.client.outstanding_handshake_limit {
         Some(limit) => tls.with_handshake_limit(limit as usize),
         None => tls,

@@ -5,7 +5,6 @@ use tracing::{info, warn};
 
 use super::keys::TlsKeys;
 use crate::metrics::Metrics;
-use crate::server::log_targets::KEY_RELOAD;
 use crate::tls::ReloadOutcome;
 
 /// Reloads the changed files of the ports for which automatic reloading is enabled.
@@ -27,9 +26,8 @@ fn report(metrics: &Metrics, port: &str, outcome: ReloadOutcome) {
         ReloadOutcome::Unchanged => {}
         ReloadOutcome::Reloaded(notices) => {
             metrics.tls.reloaded();
-            notices.iter().for_each(|notice| warn!(target: KEY_RELOAD, port, "tls: {notice}"));
+            notices.iter().for_each(|notice| warn!(port, "tls: {notice}"));
             info!(
-                target: KEY_RELOAD,
                 port,
                 "tls: reloaded the changed key store, trust store or revocation lists; they apply to \
                  new connections"
@@ -37,7 +35,7 @@ fn report(metrics: &Metrics, port: &str, outcome: ReloadOutcome) {
         }
         ReloadOutcome::Failed(e) => {
             metrics.tls.reload_failed();
-            warn!(target: KEY_RELOAD, port, "{e}; the previously loaded keys and certificates remain in use");
+            warn!(port, "{e}; the previously loaded keys and certificates remain in use");
         }
     }
 }

@@ -8,7 +8,6 @@ use tracing::warn;
 
 use super::clients::{CLIENT, SecureClients};
 use crate::os::clock;
-use crate::server::log_targets::TLS_KEYS;
 use crate::tls::ca_expiry;
 use crate::tls::certificate::Certificate;
 use crate::tls::expiry::{ListFreshness, ListStatus};
@@ -67,7 +66,7 @@ impl TlsKeys {
         let trusts: Vec<_> = ports.iter().filter_map(|port| port.tls.trust()).collect();
         for port in ports.iter() {
             for subject in BTreeSet::from_iter(port.tls.peers().enforce(&trusts)) {
-                warn!(target: TLS_KEYS, port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
+                warn!(port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
             }
         }
     }

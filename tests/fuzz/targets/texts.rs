@@ -2,7 +2,8 @@
 
 /// Strings that clients send: paths, ACL schemes and ids, and digest credentials.
 pub mod names {
-    use oxkeeper::auth::{DigestAlgorithm, Providers};
+    use oxkeeper::auth::Providers;
+    use oxkeeper::config::settings::DigestAlgorithm;
     use oxkeeper::types::path;
 
     fn providers() -> Providers {

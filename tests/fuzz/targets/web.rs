@@ -3,8 +3,9 @@
 /// A request target (`path?query`) on the first line, followed by header lines. Covers the parsing of the
 /// target and the authentication of the caller.
 pub mod http {
-    use oxkeeper::auth::{DigestAlgorithm, Providers};
+    use oxkeeper::auth::Providers;
     use oxkeeper::config::ConfiguredId;
+    use oxkeeper::config::settings::DigestAlgorithm;
     use oxkeeper::config::settings::{AdminAuth, Settings};
     use oxkeeper::limits::HTTP_PARAMETERS;
     use oxkeeper::net::http::target::{self, RequestTarget};

@@ -1,6 +1,7 @@
 //! Tests groups, policies, `access.deny`, reloaded roles and wrong passwords.
 
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::OpCode;
 use rustix::process::Signal;

@@ -134,7 +134,7 @@ fn overview_lists_problems_first_with_their_remedies() {
 }
 
 pub fn digest(text: &str) -> String {
-    oxkeeper::auth::generate_digest(oxkeeper::auth::DigestAlgorithm::Sha1, text)
+    oxkeeper::auth::generate_digest(oxkeeper::config::settings::DigestAlgorithm::Sha1, text)
 }
 
 /// Starts a server on which `bob` and `eve` have the `read` role. Returns the server, its admin port and a

@@ -44,7 +44,8 @@ fn restore(port: u16, body: &[u8]) -> Response {
 /// The setting holds `user:base64(sha1(user:password))`.
 #[test]
 fn the_super_digest_is_that_of_the_password() {
-    use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+    use oxkeeper::auth::generate_digest;
+    use oxkeeper::config::settings::DigestAlgorithm;
     assert_eq!(
         SUPER.split_once('=').expect("a key").1,
         generate_digest(DigestAlgorithm::Sha1, "super:secret")

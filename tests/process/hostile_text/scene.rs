@@ -4,7 +4,8 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::error::Code;
 use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::types::{Acl, Id, perms};

@@ -4,8 +4,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
 use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 
 use crate::doctor::report::doctor;

@@ -2,8 +2,9 @@
 
 use crate::forged_identities::table::{OWN, Table};
 use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::{AuthOutcome, DigestAlgorithm, Providers, address_identity, generate_digest};
+use oxkeeper::auth::{AuthOutcome, Providers, address_identity, generate_digest};
 use oxkeeper::config::Secret;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::types::Id;
 use std::net::{IpAddr, Ipv4Addr};
 

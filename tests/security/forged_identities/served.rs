@@ -11,7 +11,8 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper::auth::{DigestAlgorithm, generate_digest};
+use oxkeeper::auth::generate_digest;
+use oxkeeper::config::settings::DigestAlgorithm;
 use oxkeeper::jute::{Reader, Writer, records};
 use oxkeeper::proto::OpCode;
 use oxkeeper::types::{Acl, Id, perms};

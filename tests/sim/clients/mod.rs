@@ -16,10 +16,10 @@ pub use draw::Mix;
 use crate::heap::{MS, SECOND, Time};
 use crate::history::event_kind;
 use crate::net::MemberIndex;
-use oxkeeper::driver::SplitMix64;
 use oxkeeper::error::Code;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{ConnectRequest, OpCode, ReplyHeader, Request, SetWatches, xid};
+use oxkeeper::types::random::SplitMix64;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 

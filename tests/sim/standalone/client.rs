@@ -3,11 +3,11 @@
 //! The client learns about the server only from the frames that it receives. When a connection is lost, the
 //! outcome of its pending requests stays unknown.
 
-use oxkeeper::driver::SplitMix64;
 use oxkeeper::jute::{Reader, Writer};
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, ReplyHeader, Request};
 use oxkeeper::replica::Conn;
 use oxkeeper::types::Acl;
+use oxkeeper::types::random::SplitMix64;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use super::history::{History, dump};
 use oxkeeper::config::Settings;
 use oxkeeper::disk::Durable;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, SplitMix64, start};
+use oxkeeper::driver::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, start};
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, ReplyHeader};
 use oxkeeper::replica::{
@@ -21,6 +21,7 @@ use oxkeeper::replica::{
     accept,
 };
 use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
+use oxkeeper::types::random::SplitMix64;
 use oxkeeper::types::{ConnId, Instant, Now, Zxid};
 use oxkeeper::zab::Proposal;
 use std::hash::{DefaultHasher, Hash, Hasher};

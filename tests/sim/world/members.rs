@@ -22,11 +22,12 @@ use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::driver::{
     MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotJob, SnapshotPolicy, SnapshotReceiver,
-    SplitMix64, start_member,
+    start_member,
 };
 use oxkeeper::limits::STEP_WORK;
 use oxkeeper::replica::member::{Member, MemberInput, MemberOutput, RoleChange};
 use oxkeeper::replica::{DiskDone, DiskOp, Shared};
+use oxkeeper::types::random::SplitMix64;
 use oxkeeper::types::{Instant, Now, ServerRole};
 use std::collections::BTreeMap;
 use std::path::Path;

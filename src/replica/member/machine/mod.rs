@@ -8,7 +8,6 @@
 
 mod check;
 mod cut_off;
-mod deprecated;
 mod disk;
 mod sites;
 mod stall;
