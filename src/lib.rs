@@ -9,9 +9,9 @@
 //! | layer | modules |
 //! |---|---|
 //! | L0 | [`types`], [`limits`], [`error`] |
-//! | L1 | [`disk`], [`jute`], [`lineage`], [`proto`], [`peer`], [`txn`], [`config`] |
-//! | L2 | [`tree`], [`watch`], [`session`], [`auth`], [`zab`], [`replica`] |
-//! | L3 | [`storage`], [`driver`] |
+//! | L1 | [`disk`], [`jute`], [`lineage`], [`proto`], [`peer_proto`], [`txn`], [`config`] |
+//! | L2 | [`tree`], [`watch`], [`session`], [`auth`], [`zab`], [`replica`], [`member`] |
+//! | L3 | [`storage`], [`disk_worker`] |
 //! | | **I/O begins here** |
 //! | L4 | [`os`], [`tls`], [`kerberos`], [`client`], [`net`], [`server`], [`admin`], [`metrics`], [`audit`], [`history`] |
 //! | L5 | [`tool`], [`backup`] |
@@ -40,18 +40,19 @@ pub mod config;
 pub mod disk;
 pub mod jute;
 pub mod lineage;
-pub mod peer;
+pub mod peer_proto;
 pub mod proto;
 pub mod txn;
 
 pub mod auth;
+pub mod member;
 pub mod replica;
 pub mod session;
 pub mod tree;
 pub mod watch;
 pub mod zab;
 
-pub mod driver;
+pub mod disk_worker;
 pub mod storage;
 
 pub mod admin;

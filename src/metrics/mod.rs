@@ -52,13 +52,13 @@ mod descriptions;
 pub(crate) mod exposition;
 pub(crate) mod gauges;
 mod histogram;
-pub(crate) mod history;
 pub(crate) mod kinds;
 pub(crate) mod logins;
 pub(crate) mod mntr;
 pub(crate) mod oxkeeper;
 #[cfg(test)]
 pub(crate) mod reference;
+pub(crate) mod samples;
 pub(crate) mod server_facts;
 pub(crate) mod sets;
 mod slots;

@@ -16,10 +16,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::decisions::DecisionCounts;
-use super::history::History;
 use super::kinds::{Counter, Detail, Kind, SUMMARY_CELLS, Summary};
 use super::logins::LoginCounts;
 use super::oxkeeper::OxkeeperMetrics;
+use super::samples::History;
 use super::sets::{CounterSet, SummarySet};
 use super::slots::Pool;
 use super::slow::SlowOperations;

@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! * The node calls this module only if auditing is enabled ([`Shared::audited`]).
+//! * The replica calls this module only if auditing is enabled ([`Shared::audited`]).
 //! * A decision is reported before its reply is queued, so that the connection can hold back the reply until
 //!   the record is on disk.
 
@@ -220,7 +220,7 @@ fn report_failure(
     shared.decided(Some(conn), &request.as_ref().map_or(decision, |request| with_request(decision, request)));
 }
 
-/// Calls `report` with the audit decisions that must be recorded before `request` is passed to the node. Does
+/// Calls `report` with the audit decisions that must be recorded before `request` is passed to the replica. Does
 /// nothing if the request is neither a write nor a `closeSession`.
 pub(crate) fn describe_write(request: &Request, report: impl FnMut(&Decision<'_>)) {
     // A refused write cannot take effect, so the record of its refusal is enough.

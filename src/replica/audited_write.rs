@@ -5,9 +5,9 @@
 //! However, a write can still be committed after the member has lost its leader or has been killed. Two kinds
 //! of record cover these cases:
 //!
-//! * [`Operation::WriteRequest`] is recorded before the write reaches the node. With `audit.required`, the
+//! * [`Operation::WriteRequest`] is recorded before the write reaches the replica. With `audit.required`, the
 //!   write does not proceed until this record is on disk.
-//! * [`Operation::WriteUnconfirmed`] is recorded when the node stops waiting for a write that it has proposed
+//! * [`Operation::WriteUnconfirmed`] is recorded when the replica stops waiting for a write that it has proposed
 //!   or forwarded.
 
 use std::sync::Arc;
@@ -141,7 +141,7 @@ impl ClientWrite<'_> {
 /// A proposed or forwarded write whose result still has to be audited.
 ///
 /// Dropping this value before [`AuditedWrite::set_result_recorded`] was called reports the write as
-/// unconfirmed. The node can abandon a request in many places, and reporting in `Drop` covers all of them.
+/// unconfirmed. The replica can abandon a request in many places, and reporting in `Drop` covers all of them.
 pub(super) struct AuditedWrite {
     /// The bytes after the request header.
     pub record: Bytes,

@@ -1,4 +1,4 @@
-//! The settings that a node needs.
+//! The settings that a replica needs.
 //!
 //! They are resolved once at startup, so that handling a request never has to look up a setting by name.
 

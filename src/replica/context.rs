@@ -1,4 +1,4 @@
-//! The state that the node lends to its components while it handles one input or runs one step.
+//! The state that the replica lends to its components while it handles one input or runs one step.
 
 use super::conn::{Conn, ConnPhase};
 use super::input::StorageState;
@@ -12,7 +12,7 @@ use super::work::WorkMeter;
 use crate::types::Now;
 use std::sync::Arc;
 
-/// Borrows of the state that the `Admitter`, the `Applier` and the `Expirer` all use.
+/// Borrows of the state that the `WriteQueue`, the `Applier` and the `Expirer` all use.
 ///
 /// No field has unfinished work that depends on another field, and none calls back into those three
 /// components. A component can therefore use any field at any point.

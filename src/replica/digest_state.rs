@@ -124,7 +124,7 @@ impl Default for DigestState {
 }
 
 impl DigestState {
-    /// Checks the tree after `record` was applied. Returns false if the node must stop applying and serving.
+    /// Checks the tree after `record` was applied. Returns false if the replica must stop applying and serving.
     pub(crate) fn verify(
         &mut self,
         shared: &Shared,

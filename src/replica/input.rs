@@ -1,4 +1,4 @@
-//! The inputs of a node, and the result of accepting a frame.
+//! The inputs of a replica, and the result of accepting a frame.
 
 use super::conn::Conn;
 use super::request::Request;

@@ -1,4 +1,4 @@
-//! The limits that follow from the memory budget. The I/O layer measures the memory and updates them, and the node
+//! The limits that follow from the memory budget. The I/O layer measures the memory and updates them, and the replica
 //! enforces them (see `admit/memory.rs` and [`WatchBudget`]).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -81,7 +81,7 @@ impl MemoryGuard {
         self.is_critical.store(division.is_critical, Relaxed);
     }
 
-    /// Makes the node keep as little as possible, as if its tree filled the budget. Nothing is refused. The
+    /// Makes the replica keep as little as possible, as if its tree filled the budget. Nothing is refused. The
     /// simulator uses this, because it has no memory to measure.
     pub fn assume_no_spare_memory(&self) {
         self.spare.store(0, Relaxed);

@@ -1,26 +1,26 @@
 //! One server as a state machine without I/O: the tree, watches, sessions and authentication, driven by ZAB.
 //!
 //! A request enters at [`accept`], on its connection's thread, which answers reads directly from the shared
-//! tree. Every other request is passed, in order, to the *core*: the thread that runs the [`Node`]. The node
+//! tree. Every other request is passed, in order, to the *core*: the thread that runs the [`Replica`]. The replica
 //! checks a write and turns it into a transaction (*admission*), has the transaction logged, applies it once
 //! it is committed, notifies the watchers and replies.
 //!
 //! On a standalone server a transaction is committed when it is durable on the local disk. A leader commits
 //! it when a quorum has acknowledged it. A learner (a follower or an observer) forwards writes to its leader,
-//! and replies when the leader has committed them. [`member::Member`] runs the elections and the replication
-//! protocol around the node.
+//! and replies when the leader has committed them. [`Member`](crate::member::Member) runs the elections and the replication
+//! protocol around the replica.
 //!
 //! | module | responsibility | main types |
 //! |---|---|---|
 //! | `conn` | a client's connection: its frames, identities and outgoing queue | [`Conn`] |
 //! | `read` | answering requests that do not change the tree | |
 //! | `admit` | checking a write against the tree and the unapplied writes | `OutstandingChanges` |
-//! | `propose` | ordering admissions, assigning zxids and encoding log entries | `Admitter`, `Proposer` |
+//! | `propose` | ordering admissions, assigning zxids and encoding log entries | `WriteQueue`, `Proposer` |
 //! | `apply` | applying committed transactions; notifications and replies | `Applier` |
 //! | `session` | opening, renewing and expiring sessions | `SessionRegistry`, `Expirer` |
 //! | `role` | state that only a leader or only a learner needs | `RoleState` |
 //! | `lease` | limiting how long a partitioned member keeps answering clients | `Lease` |
-//! | `node` | owning these components, routing inputs and scheduling work | [`Node`] |
+//! | `machine` | owning these components, routing inputs and scheduling work | [`Replica`] |
 //!
 //! # Invariants
 //!
@@ -33,7 +33,7 @@
 //!   stops serving.
 //! * During an election the tree contains exactly the transactions that are durable in the local log. The
 //!   exception is a member that *holds* its connections, that is, keeps them open through the election
-//!   (`node::hold`). Such a member leaves a transaction in the applier's pipeline until it knows that the
+//!   (`machine::hold`). Such a member leaves a transaction in the applier's pipeline until it knows that the
 //!   transaction is committed.
 
 mod admit;
@@ -48,9 +48,8 @@ mod digest_state;
 mod input;
 mod io;
 mod lease;
-pub mod member;
+mod machine;
 mod memory_guard;
-mod node;
 mod observe;
 mod propose;
 mod read;
@@ -90,9 +89,9 @@ pub(crate) use digest_state::{Divergence, TreeCheck};
 pub use input::{Accepted, Input, RecoveredDatabase, StorageState};
 pub use io::{DiskDone, DiskOp, TreeSource};
 pub(crate) use lease::{Connectivity, Contact};
+pub use machine::Replica;
+pub(crate) use machine::{BadProposal, CannotPropose};
 pub(crate) use memory_guard::MemoryGuard;
-pub use node::Node;
-pub(crate) use node::{BadProposal, CannotPropose};
 pub(crate) use observe::{AppliedStats, HoldEvent, RoundStats, SessionEnded, TimedWork};
 pub use observe::{Event, NoopObserver, Observe, SessionEvent};
 pub use read::listing::prepare;

@@ -1,8 +1,8 @@
-//! The events that the node reports. The server builds its metrics, log and audit trail from them.
+//! The events that the replica reports. The server builds its metrics, log and audit trail from them.
 //!
 //! # Invariants
 //!
-//! * Reporting an event costs one virtual call, and never affects what the node decides.
+//! * Reporting an event costs one virtual call, and never affects what the replica decides.
 //! * Events may contain paths and identities, but never secrets.
 
 use super::conn::Conn;
@@ -113,7 +113,7 @@ pub enum Event<'a> {
         times: usize,
     },
     /// A piece of work begins. [`Event::Ends`] follows on the same thread. The observer measures the
-    /// duration, because the node has no clock.
+    /// duration, because the replica has no clock.
     Begins(TimedWork),
     Ends(TimedWork),
     /// A round of applying committed transactions has finished. This event follows the end of
@@ -175,7 +175,7 @@ pub enum Event<'a> {
         /// The transaction with the wrong digest.
         zxid: Zxid,
     },
-    /// The node has decided to close a connection.
+    /// The replica has decided to close a connection.
     Dropped {
         /// The connection.
         conn: &'a Conn,
@@ -283,13 +283,13 @@ pub enum SessionEvent {
     Expired,
 }
 
-/// Receives the node's events.
+/// Receives the replica's events.
 pub trait Observe: Send + Sync {
     /// Handles an event. This is called on the threads that serve requests, so it must be fast and must not
     /// block.
     fn note(&self, event: &Event<'_>);
 
-    /// Returns whether the node should call [`Observe::decided`]. The node asks only once, at startup, so
+    /// Returns whether the replica should call [`Observe::decided`]. The replica asks only once, at startup, so
     /// that auditing costs nothing when it is disabled.
     fn audits(&self) -> bool {
         false
@@ -297,7 +297,7 @@ pub trait Observe: Send + Sync {
 
     /// Records a decision in the audit trail.
     ///
-    /// `conn` is the connection whose request was decided, if any. The node calls this before the reply can
+    /// `conn` is the connection whose request was decided, if any. The replica calls this before the reply can
     /// be sent. The observer has to add the wall-clock time and the user names.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
 

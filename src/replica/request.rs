@@ -1,4 +1,4 @@
-//! The forms that a client's request takes inside the node: first a [`Request`], and then, for a write, a
+//! The forms that a client's request takes inside the replica: first a [`Request`], and then, for a write, a
 //! pending transaction.
 
 use super::audited_write::AuditedWrite;
@@ -51,7 +51,7 @@ impl Request {
         self.received
     }
 
-    /// Marks a request that has waited too long for the node as throttled, and returns true. Pings and
+    /// Marks a request that has waited too long for the replica as throttled, and returns true. Pings and
     /// `closeSession` are never throttled, so for them this returns false. Neither is `setWatches`, because clients
     /// ignore its error and would wait for events that never come.
     pub(crate) fn throttle(&mut self) -> bool {

@@ -38,7 +38,7 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The part of a node that several threads use concurrently.
+/// The part of a replica that several threads use concurrently.
 pub struct Shared {
     pub(super) config: ReplicaConfig,
     store: RwLock<Store>,
@@ -55,7 +55,7 @@ pub struct Shared {
     /// No other lock is taken while this one is held.
     pub(super) former_holders: Mutex<FormerHolders>,
     pub(super) lease: Lease,
-    /// Whether the store is an empty placeholder: see [`Node::make_room_for_tree`](super::Node::make_room_for_tree).
+    /// Whether the store is an empty placeholder: see [`Replica::make_room_for_tree`](super::Replica::make_room_for_tree).
     /// It is set before the placeholder is installed, and cleared after it has been replaced.
     pub(super) is_tree_released: AtomicBool,
     /// Whether the disk is too full for writes that add data.
@@ -123,7 +123,7 @@ impl Shared {
         }
     }
 
-    /// Returns the node's settings.
+    /// Returns the replica's settings.
     pub(crate) fn config(&self) -> &ReplicaConfig {
         &self.config
     }

@@ -1,4 +1,4 @@
-//! Tests of a single node without network or disk. They feed it requests and durability notices, and check
+//! Tests of a single replica without network or disk. They feed it requests and durability notices, and check
 //! the frames that it sends.
 //!
 //! This file contains the shared test harness.
@@ -31,7 +31,7 @@ use crate::config::Settings;
 use crate::disk::{Durable, Synced};
 use crate::error::Code;
 use crate::jute::{Reader, Writer, records};
-use crate::peer::Touch;
+use crate::peer_proto::Touch;
 use crate::proto::{
     AddWatchMode, AuthSecret, ConnectRequest, ConnectResponse, CreateKind, MULTI_END, MultiHeader, MultiOp,
     OpCode, ReplyHeader, Request, RequestHeader, WatcherEvent, xid,
@@ -62,9 +62,9 @@ impl Observe for RecordingObserver {
     }
 }
 
-/// A node with a simulated clock and disk.
-struct NodeHarness {
-    node: Node,
+/// A replica with a simulated clock and disk.
+struct ReplicaHarness {
+    replica: Replica,
     shared: Arc<Shared>,
     now: Now,
     next_conn: u64,
@@ -74,26 +74,26 @@ struct NodeHarness {
     token: Option<(i32, Option<Vec<u8>>)>,
 }
 
-impl NodeHarness {
-    fn new(adjust: impl FnOnce(&mut ReplicaConfig)) -> NodeHarness {
-        NodeHarness::build(ReplicaConfig::standalone, Node::new, adjust)
+impl ReplicaHarness {
+    fn new(adjust: impl FnOnce(&mut ReplicaConfig)) -> ReplicaHarness {
+        ReplicaHarness::build(ReplicaConfig::standalone, Replica::new, adjust)
     }
 
     /// Creates a member of an ensemble that has no leader yet.
-    fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> NodeHarness {
+    fn member(id: i64, adjust: impl FnOnce(&mut ReplicaConfig)) -> ReplicaHarness {
         // These nodes run without the replication protocol, so nothing would confirm a leader's syncs.
         let config = |s: &Settings, seed| ReplicaConfig {
             linearizable_sync: false,
             ..ReplicaConfig::member(s, ServerId(id), seed)
         };
-        NodeHarness::build(config, Node::member, adjust)
+        ReplicaHarness::build(config, Replica::member, adjust)
     }
 
     fn build(
         config: impl FnOnce(&Settings, u64) -> ReplicaConfig,
-        node: impl FnOnce(ReplicaConfig, RecoveredDatabase, Now, Arc<dyn Observe>) -> Node,
+        replica: impl FnOnce(ReplicaConfig, RecoveredDatabase, Now, Arc<dyn Observe>) -> Replica,
         adjust: impl FnOnce(&mut ReplicaConfig),
-    ) -> NodeHarness {
+    ) -> ReplicaHarness {
         let mut settings = Settings::default();
         settings.session.tick_time = 1000;
         settings.session.min_session_timeout = 2000;
@@ -105,13 +105,13 @@ impl NodeHarness {
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
         let notes = Arc::new(RecordingObserver::default());
         let recovered = RecoveredDatabase { tree, sessions: HashMap::new() };
-        let node = node(config, recovered, now, notes.clone());
-        let shared = node.shared();
-        NodeHarness { node, shared, now, next_conn: 0, unsynced: None, notes, token: None }
+        let replica = replica(config, recovered, now, notes.clone());
+        let shared = replica.shared();
+        ReplicaHarness { replica, shared, now, next_conn: 0, unsynced: None, notes, token: None }
     }
 
-    fn plain() -> NodeHarness {
-        NodeHarness::new(|_| {})
+    fn plain() -> ReplicaHarness {
+        ReplicaHarness::new(|_| {})
     }
 
     fn dial(&mut self) -> Arc<Conn> {
@@ -120,12 +120,12 @@ impl NodeHarness {
         Conn::new(ConnId(self.next_conn), peer, false, self.now, Arc::new(NoWake))
     }
 
-    /// Passes a frame to the node. Returns false if the connection has to be closed.
+    /// Passes a frame to the replica. Returns false if the connection has to be closed.
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) -> bool {
         match accept(&self.shared, conn, body, self.now.mono, self.now, false) {
             Accepted::Answered => true,
             Accepted::ToCore(input) => {
-                self.node.handle(input, self.now);
+                self.replica.handle(input, self.now);
                 true
             }
             Accepted::Sasl { xid, token } => {
@@ -139,23 +139,23 @@ impl NodeHarness {
     /// Acts as the disk thread: makes everything that was appended durable.
     fn sync(&mut self) {
         let mut appends = Vec::new();
-        self.node.take_appends(&mut appends);
+        self.replica.take_appends(&mut appends);
         if let Some(last) = appends.last() {
             self.unsynced = Some(last.zxid);
         }
         if let Some(zxid) = self.unsynced.take() {
-            self.node.handle_durable(&durable(zxid), self.now);
+            self.replica.handle_durable(&durable(zxid), self.now);
         }
     }
 
-    /// Alternates between syncing and running turns until the node has no work left. Returns the number of
+    /// Alternates between syncing and running turns until the replica has no work left. Returns the number of
     /// turns.
     fn run_until_idle(&mut self) -> usize {
         let step = |_: &usize| {
             self.sync();
-            let busy = self.node.is_behind() || self.node.is_admitting();
+            let busy = self.replica.is_behind() || self.replica.is_admitting();
             if busy {
-                self.node.handle_timeout(self.now);
+                self.replica.handle_timeout(self.now);
             }
             busy
         };
@@ -165,8 +165,8 @@ impl NodeHarness {
     /// Returns whether this leader confirms a session that a learner asks it to revalidate.
     fn revalidate(&mut self, link: LearnerLink, touch: Touch) -> bool {
         let mut words = Vec::new();
-        self.node.revalidate(link, touch, self.now);
-        self.node.take_revalidations(&mut words);
+        self.replica.revalidate(link, touch, self.now);
+        self.replica.take_revalidations(&mut words);
         words.pop().expect("an answer").1.valid
     }
 
@@ -226,7 +226,7 @@ impl NodeHarness {
         out
     }
 
-    /// Sends one request, runs the node until it is idle, and returns the reply's header and body. Any frames
+    /// Sends one request, runs the replica until it is idle, and returns the reply's header and body. Any frames
     /// before the reply are discarded.
     fn ask(&mut self, conn: &Arc<Conn>, op: OpCode, request: &Request<'_>) -> (ReplyHeader, Vec<u8>) {
         self.send(conn, 7, op, request);

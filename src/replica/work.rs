@@ -1,7 +1,7 @@
 //! Limits the work done in one step, and shares the core fairly among the kinds of unfinished work.
 //!
 //! The core must keep handling pings, proposals and acknowledgements while it does expensive work, so that
-//! work is split up. In each *turn* the scheduler (`node::scheduler`) lets every [`Task`] take one bounded
+//! work is split up. In each *turn* the scheduler (`machine::scheduler`) lets every [`Task`] take one bounded
 //! *step*. Between turns, the I/O layer delivers new inputs and sends the output.
 //!
 //! The state machine has no clock, so work is measured in units that take a few microseconds each: see
@@ -15,7 +15,7 @@ use crate::types::Instant;
 /// A deadline that is always in the past, for work that is due immediately.
 pub(super) const AT_ONCE: Instant = Instant(0);
 
-/// Counts the units of work done since the node started. The count is deterministic: the same inputs give the
+/// Counts the units of work done since the replica started. The count is deterministic: the same inputs give the
 /// same total.
 #[derive(Debug, Default)]
 pub(super) struct WorkMeter {

@@ -1,8 +1,7 @@
 //! The server process: the threads, queues and ports that run the state machines, from startup to shutdown.
 //!
-//! In these modules, the *node* is the state machine that holds the replicated data and processes requests
-//! (`replica::Node`), not a znode. The *core loop*, or *core* for short, is the event loop that runs the
-//! node.
+//! The *core loop*, or *core* for short, is the event loop that runs the [`Replica`](crate::replica::Replica), which
+//! holds the replicated data and processes requests.
 //!
 //! Each module imports only from those above it in this table, which `tests/architecture.rs` checks.
 //!

@@ -11,7 +11,7 @@
 //! the relay's answer, the relay vouches for the observer's.
 
 use crate::limits::PENDING_ANSWERS;
-use crate::peer::{PingRound, Pong};
+use crate::peer_proto::{PingRound, Pong};
 use crate::types::capacity::DataCapacity;
 use std::collections::VecDeque;
 

@@ -14,7 +14,7 @@
 use super::leader::ToLearner;
 use super::types::LogView;
 use super::window::CommitWindow;
-use crate::peer::{Packet, PacketKind};
+use crate::peer_proto::{Packet, PacketKind};
 use crate::types::{Zxid, mutant};
 
 /// How a learner is synchronized.

@@ -16,7 +16,7 @@
 use super::quorum::{Quorum, Quorums};
 use super::types::Vote;
 use crate::config::quorum::{Ensemble, MemberKind};
-use crate::peer::PeerState;
+use crate::peer_proto::PeerState;
 use crate::types::{ServerId, Zxid};
 use std::collections::BTreeSet;
 use std::sync::Arc;

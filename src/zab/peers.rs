@@ -13,7 +13,7 @@ use super::answers::PingAnswers;
 use super::choice::SyncMode;
 use super::responses::PingTimer;
 use crate::limits::LEADER_LINKS;
-use crate::peer::{PingRound, Pong};
+use crate::peer_proto::{PingRound, Pong};
 use crate::types::{Instant, LinkId, ServerId, Zxid, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -10,7 +10,7 @@
 //! negative timeout whose magnitude is the age of the ping in milliseconds. These entries are sent only to an
 //! Oxkeeper leader that numbers its pings.
 
-use crate::peer::{PingRound, Touch};
+use crate::peer_proto::{PingRound, Touch};
 use crate::types::{Instant, ServerId, SessionId};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use oxkeeper::config::Settings;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start_member};
+use oxkeeper::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start_member};
 use oxkeeper::replica::{DiskDone, DiskOp, ReplicaConfig};
 use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};

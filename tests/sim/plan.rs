@@ -12,7 +12,7 @@ use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::leases::Leases;
 use crate::net::MemberIndex;
-use oxkeeper::replica::member::MemberConfig;
+use oxkeeper::member::MemberConfig;
 use oxkeeper::types::random::SplitMix64;
 use oxkeeper::zab::leader::LagLimits;
 use std::collections::BTreeSet;

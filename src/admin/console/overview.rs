@@ -12,7 +12,7 @@ use super::report::{MemberReport, ReportedProblem};
 use super::units;
 use crate::admin::status::ServerStatus;
 use crate::metrics::Gauges;
-use crate::metrics::history::HistoryPoint;
+use crate::metrics::samples::HistoryPoint;
 use crate::types::version::FULL_VERSION;
 use crate::types::{Now, ServerId, Zxid};
 

@@ -8,7 +8,7 @@
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::{Conversation, InitiatorStep};
-use crate::peer::auth_packet::{AuthPacket, AuthStatus};
+use crate::peer_proto::auth_packet::{AuthPacket, AuthStatus};
 
 /// The client side of a SASL exchange.
 pub trait SaslInitiator: Send {

@@ -9,7 +9,7 @@
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::limits::QUORUM_AUTH_ROUNDS;
-use crate::peer::auth_packet::{AuthPacket, AuthStatus};
+use crate::peer_proto::auth_packet::{AuthPacket, AuthStatus};
 
 /// The result of verifying one token from the learner.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,7 +6,7 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::kerberos::initiator::InitiatorStep;
 use crate::limits::QUORUM_AUTH_ROUNDS;
-use crate::peer::auth_packet::{AuthPacket, AuthStatus};
+use crate::peer_proto::auth_packet::{AuthPacket, AuthStatus};
 
 #[test]
 fn rounds_are_counted() {

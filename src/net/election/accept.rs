@@ -28,7 +28,7 @@ use super::{dial, notifications};
 use crate::limits::NAME_PATIENCE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
-use crate::peer::{InitialDecoded, InitialMessage};
+use crate::peer_proto::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
 

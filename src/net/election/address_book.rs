@@ -13,7 +13,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 
 use crate::config::quorum::Ensemble;
-use crate::peer::ElectionAddress;
+use crate::peer_proto::ElectionAddress;
 use crate::types::ServerId;
 
 /// This member's own election addresses, and the configurations in which those of the others are looked up.

@@ -11,7 +11,7 @@ use crate::config::quorum::ConfiguredMember;
 use crate::config::settings::IpStack;
 use crate::limits::{ELECTION_REDIAL_MS, PEER_HANDSHAKE_MS};
 use crate::net::peering::listen::PeerAddress;
-use crate::peer::ElectionAddress;
+use crate::peer_proto::ElectionAddress;
 use crate::types::ServerId;
 
 /// Settings of the election network.

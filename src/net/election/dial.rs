@@ -17,7 +17,7 @@ use tracing::{debug, warn};
 use super::{ElectionContext, ElectionEvent, notifications};
 use crate::limits::PEER_HANDSHAKE_MS;
 use crate::net::peering::dial::{Dialled, connect};
-use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol};
+use crate::peer_proto::{ElectionAddress, InitialMessage, InitialProtocol};
 use crate::types::ServerId;
 use crate::types::text::escape;
 use crate::zab::dialling::DialStep;

@@ -36,7 +36,7 @@ use crate::auth::sasl::AuthRefusal;
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_MS};
 use crate::net::peering::dial::{Unreachable, connect};
-use crate::net::peering::history::AddressHistory;
+use crate::net::peering::silent_addresses::AddressHistory;
 use crate::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
 use crate::types::ServerId;
 

@@ -11,7 +11,7 @@ use tracing::warn;
 
 use crate::net::peering::listen::Reserved;
 use crate::net::peering::names::KnownHost;
-use crate::peer::ElectionAddress;
+use crate::peer_proto::ElectionAddress;
 use crate::types::ServerId;
 
 /// The address that the election port is bound to, if it has only such addresses and no warning has been

@@ -44,7 +44,7 @@ use super::peering::listen::PeerAddress;
 use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::jute::Writer;
-use crate::peer::{Heartbeat, Notification, Probe};
+use crate::peer_proto::{Heartbeat, Notification, Probe};
 use crate::types::ServerId;
 
 use address_book::AddressBook;

@@ -23,7 +23,7 @@ use crate::limits::{
 };
 use crate::net::peering::{PeerConnection, describe_io_error};
 use crate::os::clock;
-use crate::peer::{BadPacket, Heartbeat, Notification, Probe};
+use crate::peer_proto::{BadPacket, Heartbeat, Notification, Probe};
 use crate::types::{Rate, ServerId, TokenBucket};
 
 /// How long an election connection may be idle before TCP sends a keepalive, in seconds. Firewalls and NAT gateways

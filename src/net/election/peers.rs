@@ -18,8 +18,8 @@ use tokio::sync::futures::Notified;
 use tokio::task::AbortHandle;
 
 use crate::net::peering::clock::Clock;
-use crate::net::peering::history::AddressHistory;
-use crate::peer::ElectionAddress;
+use crate::net::peering::silent_addresses::AddressHistory;
+use crate::peer_proto::ElectionAddress;
 use crate::types::{Instant, ServerId};
 use crate::zab::dialling::{Channel, DialStep, Incoming};
 
@@ -324,7 +324,7 @@ impl PeerTable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::PeerState;
+    use crate::peer_proto::PeerState;
     use tokio::time::timeout;
 
     const A: ServerId = ServerId(1);

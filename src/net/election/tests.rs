@@ -7,7 +7,7 @@ use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
-use crate::peer::{ElectionAddress, InitialMessage, InitialProtocol, PeerState};
+use crate::peer_proto::{ElectionAddress, InitialMessage, InitialProtocol, PeerState};
 use crate::types::Zxid;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -32,7 +32,7 @@ use crate::kerberos::quorum::{
     SharedAllowedPrincipals, config_warning, learner_login, server_logins, token_verifier,
 };
 use crate::kerberos::server::SaslServer;
-use crate::peer::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
+use crate::peer_proto::auth_packet::{AuthPacket, BadAuthPacket, Decoded};
 use crate::tls::TlsError;
 use crate::tls::quorum::{PeerStream, QuorumTls};
 use crate::tls::refusal::handshake_timeout;

@@ -13,7 +13,7 @@ use tracing::{debug, info, warn};
 use crate::auth::sasl::AuthRefusal;
 use crate::limits::REPEATED_LOG_LINES;
 use crate::os::clock;
-use crate::peer::BadPacket;
+use crate::peer_proto::BadPacket;
 use crate::types::text::escape;
 use crate::types::{IntervalLimiter, ServerId};
 

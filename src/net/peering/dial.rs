@@ -16,9 +16,9 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::clock::Clock;
-use super::history::AddressHistory;
 use super::names::KnownHost;
-use crate::peer::ElectionAddress;
+use super::silent_addresses::AddressHistory;
+use crate::peer_proto::ElectionAddress;
 use crate::zab::dialling::{AddressRace, RaceStep};
 
 /// An established connection.

@@ -29,10 +29,10 @@ pub(crate) mod dial;
 mod dial_timeout;
 mod error;
 pub(crate) mod handshake_limiter;
-pub(crate) mod history;
 pub(crate) mod listen;
 pub(crate) mod names;
 pub(crate) mod runtime;
+pub(crate) mod silent_addresses;
 
 pub(crate) use acceptor::PeerAcceptor;
 pub use auth::{PeerAuth, PeerAuthStatus};

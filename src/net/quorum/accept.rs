@@ -28,7 +28,7 @@ use crate::limits::{NAME_RETRY_MS, SAME_ID_SILENCE_MS};
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::names::KnownHost;
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
-use crate::peer::{BadPacket, LearnerInfo, Packet, PacketKind};
+use crate::peer_proto::{BadPacket, LearnerInfo, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 use crate::types::ServerId;
 

@@ -19,7 +19,7 @@ use super::{LinkPort, LinksContext};
 use crate::auth::reason::Reason;
 use crate::net::peering::PeerConnection;
 use crate::net::peering::dial::{Dialled, connect};
-use crate::peer::ElectionAddress;
+use crate::peer_proto::ElectionAddress;
 use crate::types::{LinkId, ServerId};
 use crate::zab::dialling::leader_pauses;
 

@@ -8,7 +8,7 @@ use tokio::task::JoinError;
 use crate::auth::sasl::AuthRefusal;
 use crate::net::peering::describe_io_error;
 use crate::net::peering::dial::Unreachable;
-use crate::peer::BadPacket;
+use crate::peer_proto::BadPacket;
 use crate::types::ServerId;
 
 /// Why a stream could not be produced, or a snapshot could not be staged. The error comes from the storage

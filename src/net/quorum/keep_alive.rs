@@ -16,7 +16,7 @@ use rustix::time::{
 use tokio::sync::Notify;
 
 use crate::limits::KEEP_ALIVE_TICK_MS;
-use crate::peer::{Packet, PacketKind, Ping, Pong};
+use crate::peer_proto::{Packet, PacketKind, Ping, Pong};
 
 const PERIOD: Duration = Duration::from_millis(KEEP_ALIVE_TICK_MS);
 

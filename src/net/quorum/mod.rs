@@ -52,9 +52,9 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::peering::history::AddressHistory;
 use super::peering::listen::{PeerAddress, Reserved};
 use super::peering::names::MemberHosts;
+use super::peering::silent_addresses::AddressHistory;
 use super::peering::{PeerAcceptor, PeerAuth, PortError};
 use crate::config::quorum::{ConfiguredMember, Ensemble};
 use crate::limits::LINK_HANGUP_MS;

@@ -25,7 +25,7 @@ use super::types::{InboxPermit, LinkEvent};
 use super::{LinksContext, keep_alive};
 use crate::limits::{LINK_INBOX_BYTES, LINK_PROGRESS_MS};
 use crate::net::peering::runtime::restore_normal_priority;
-use crate::peer::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
+use crate::peer_proto::{BadPacket, KEEP_ALIVE, Packet, PacketKind};
 use crate::types::{LinkId, Zxid};
 
 /// Size of the buffer that a link allocates for reading, in bytes.

@@ -31,7 +31,7 @@ use super::sender::LinkSender;
 use super::types::{Chunks, LinkEvent};
 use crate::limits::{LINK_HANGUP_MS, LINK_PROGRESS_MS};
 use crate::net::peering::runtime::restore_normal_priority;
-use crate::peer::KEEP_ALIVE;
+use crate::peer_proto::KEEP_ALIVE;
 use crate::types::LinkId;
 
 /// Maximum number of bytes that a link takes from its queue, or from a stream, for one write.

@@ -5,7 +5,7 @@ use crate::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
 use crate::config::settings::IpStack;
 use crate::net::peering::listen::PeerAddress;
 use crate::net::ports;
-use crate::peer::{LearnerInfo, Packet, PacketKind};
+use crate::peer_proto::{LearnerInfo, Packet, PacketKind};
 use crate::types::Zxid;
 use bytes::{Bytes, BytesMut};
 use std::time::Duration;
@@ -493,7 +493,7 @@ async fn an_address_that_delivered_nothing_goes_last() {
 
 /// Returns a leader and a learner that have recognized each other as Oxkeeper, each with its end of the link.
 async fn native_pair() -> [(Node, LinkId); 2] {
-    use crate::peer::{Ping, PingRound, Pong};
+    use crate::peer_proto::{Ping, PingRound, Pong};
     let (mut leader, mut learner) = pair();
     let up = LinkId(1);
     let down = linked(&mut leader, &mut learner, up).await;

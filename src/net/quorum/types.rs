@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::error::{LinkError, StreamError};
-use crate::peer::Packet;
+use crate::peer_proto::Packet;
 use crate::types::{LinkId, Zxid};
 
 /// Data to be sent on a link.

@@ -9,7 +9,7 @@
 //!   change. A one-shot watch is removed whether or not the notification is sent.
 //! * A connection gets one event per change, even if it had both a data watch and a child watch on a deleted
 //!   znode.
-//! * While notifications remain to be queued, the node answers no request and applies no transaction. No
+//! * While notifications remain to be queued, the replica answers no request and applies no transaction. No
 //!   client can therefore see the change, or its zxid, before it gets the event, and no watch can be added in
 //!   between.
 

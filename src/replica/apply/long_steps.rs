@@ -3,7 +3,7 @@
 //!
 //! # Invariants
 //!
-//! * Only one such operation is in progress at a time, and until it finishes the node applies and answers
+//! * Only one such operation is in progress at a time, and until it finishes the replica applies and answers
 //!   nothing else. Pings, proposals and acknowledgements are still handled.
 //! * Between a transaction's first change and the check of its digest, no client reads the tree and no
 //!   watcher is notified. This is what makes a multi or a close atomic for clients.

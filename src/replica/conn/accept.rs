@@ -71,7 +71,7 @@ fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
 }
 
 /// Accepts a connect request that the I/O layer has already decoded. No further frames may be read from the
-/// connection until the node has changed its phase.
+/// connection until the replica has changed its phase.
 pub(crate) fn accept_connect(conn: &Arc<Conn>, request: ConnectRequest) -> Input {
     conn.remember_request(&request);
     conn.set_phase(ConnPhase::Connecting);

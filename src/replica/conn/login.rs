@@ -1,4 +1,4 @@
-//! The node's side of SASL authentication: it passes the client's tokens to the I/O layer and acts on the
+//! The replica's side of SASL authentication: it passes the client's tokens to the I/O layer and acts on the
 //! results.
 //!
 //! The exchange itself runs in the I/O layer, on threads that are allowed to block. See

@@ -77,11 +77,11 @@ const SUPER: &str = "super";
 pub(crate) enum ConnPhase {
     /// The client has not sent a connect request yet.
     Fresh = 0,
-    /// The node is processing the connect request. No further frames may be read yet.
+    /// The replica is processing the connect request. No further frames may be read yet.
     Connecting = 1,
     /// The connection has a session.
     Established = 2,
-    /// The node has closed the connection, or its socket is closed.
+    /// The replica has closed the connection, or its socket is closed.
     Closed = 3,
 }
 
@@ -390,7 +390,7 @@ impl Conn {
     }
 
     /// Returns whether the client opened a new session and was then rejected, because it failed the required
-    /// authentication or exceeded its connection limit, or whether it is denied. The node ends such a session on
+    /// authentication or exceeded its connection limit, or whether it is denied. The replica ends such a session on
     /// [`Input::Disconnected`](super::Input::Disconnected).
     pub(crate) fn is_rejected(&self) -> bool {
         self.login.is_rejected()
@@ -490,7 +490,7 @@ impl Conn {
         *held = held.iter().filter(|id| id.scheme != SUPER).cloned().collect();
     }
 
-    /// Returns the number of this connection's requests that the node has not answered yet.
+    /// Returns the number of this connection's requests that the replica has not answered yet.
     pub fn in_flight(&self) -> u32 {
         self.in_flight.load(Ordering::Acquire)
     }

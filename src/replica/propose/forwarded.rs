@@ -6,11 +6,11 @@
 //! error parts, from which any learner, including a ZooKeeper server, builds a reply with results.
 
 use super::inputs::{Requester, WriteSender};
-use super::{Admitter, propose};
+use super::{WriteQueue, propose};
 use crate::auth::rules::{AccessRule, rule};
 use crate::error::Code;
 use crate::jute::Reader;
-use crate::peer::ForwardedRequest;
+use crate::peer_proto::ForwardedRequest;
 use crate::proto::OpCode;
 use crate::replica::admit::Admitted;
 use crate::replica::apply::Applier;
@@ -23,8 +23,8 @@ use crate::types::{Id, mutant};
 use crate::zab::leader::SyncOrigin;
 use crate::zab::learner::MOVED_OP;
 
-impl Admitter {
-    /// Handles a request that a learner has forwarded for one of its clients. Does nothing if this node is no
+impl WriteQueue {
+    /// Handles a request that a learner has forwarded for one of its clients. Does nothing if this replica is no
     /// longer the leader.
     pub(crate) fn forwarded(
         &mut self,

@@ -1,6 +1,6 @@
 //! The types that represent a request while it waits for admission, or between two steps of its admission.
 
-use crate::peer::{ForwardedRequest, Touch};
+use crate::peer_proto::{ForwardedRequest, Touch};
 use crate::replica::admit::{OpenClose, OpenMulti};
 use crate::replica::input::Input;
 use crate::replica::request::{Request, TxnSource};

@@ -44,7 +44,7 @@ use std::collections::VecDeque;
 
 /// Admits requests one at a time, in arrival order.
 #[derive(Default)]
-pub(crate) struct Admitter {
+pub(crate) struct WriteQueue {
     /// The request whose admission is in progress and takes several steps. It reserves the next zxid.
     open: Option<OpenRequest>,
     /// Inputs that are waiting for admission, oldest first.
@@ -53,7 +53,7 @@ pub(crate) struct Admitter {
     checks: AclChecks,
 }
 
-impl Admitter {
+impl WriteQueue {
     /// Handles a request from a client that is connected to this server. A write becomes a proposal, and any
     /// other request is queued in the pipeline so that the replies stay in request order.
     pub(crate) fn request(&mut self, cx: &mut Context<'_>, applier: &mut Applier, request: Request) {

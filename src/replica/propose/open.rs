@@ -15,7 +15,7 @@
 //!   held, it is resubmitted to the next leader.
 
 use super::inputs::{Deferred, OpenRequest, PendingClose, Requester, WriteSender};
-use super::{Admitter, propose};
+use super::{WriteQueue, propose};
 use crate::limits::APPLIED_CHANGES_FACTOR;
 use crate::proto::OpCode;
 use crate::replica::admit::{OpenClose, OpenMulti};
@@ -28,7 +28,7 @@ use crate::replica::role::LeaderState;
 use crate::replica::session::connect::verified_session_id;
 use crate::types::{Instant, SessionId, mutant};
 
-impl Admitter {
+impl WriteQueue {
     /// Returns whether a partly admitted request has reserved the next zxid.
     #[inline]
     pub(crate) fn is_open(&self) -> bool {
@@ -114,7 +114,7 @@ impl Admitter {
     ///
     /// A multi from a client of this server is returned so that the caller can queue it again. A close from
     /// such a client goes to its session's queue instead, as a write that has no proposal yet. The session is
-    /// already marked as closing. When the hold ends, the node finds this write in the queue and clears the
+    /// already marked as closing. When the hold ends, the replica finds this write in the queue and clears the
     /// mark.
     pub(crate) fn suspend_open(&mut self, cx: &mut Context<'_>) -> Option<Request> {
         match self.open.take()? {

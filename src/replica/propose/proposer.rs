@@ -9,7 +9,7 @@ use crate::types::{Zxid, mutant};
 use crate::zab::Proposal;
 
 pub(crate) struct Proposer {
-    /// The zxid of the last transaction that this node or its leader has proposed.
+    /// The zxid of the last transaction that this replica or its leader has proposed.
     last: Zxid,
     /// The effects of proposed transactions that are not in the tree yet. Admission checks new writes against
     /// them.

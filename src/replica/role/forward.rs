@@ -7,7 +7,7 @@ use super::learner::{LearnerState, QueuedRequest};
 use crate::auth::Identities;
 use crate::error::Code;
 use crate::jute::Writer;
-use crate::peer::ForwardedRequest;
+use crate::peer_proto::ForwardedRequest;
 use crate::proto::{MultiCursor, OpCode, Request as Decoded};
 
 use crate::replica::input::StorageState;
@@ -83,7 +83,7 @@ impl LearnerState {
         );
     }
 
-    /// Queues a read or a sync that this node accepted while it was the leader. Used when a hold begins.
+    /// Queues a read or a sync that this replica accepted while it was the leader. Used when a hold begins.
     pub(crate) fn adopt_read(&mut self, request: Request) {
         let session = request.conn.session_id();
         if request.op == Some(OpCode::Sync) {
@@ -95,7 +95,7 @@ impl LearnerState {
         }
     }
 
-    /// Queues a write that this node proposed while it was the leader. Used when a hold begins.
+    /// Queues a write that this replica proposed while it was the leader. Used when a hold begins.
     pub(crate) fn adopt_write(&mut self, mut origin: Origin, received: Instant) {
         // If the transaction did not reach the local log, the next leader may send this member the
         // transaction in its logged form, in which `create2` parts appear as `create`. Record their positions
@@ -107,7 +107,7 @@ impl LearnerState {
         }
         let session = origin.conn.session_id();
         self.push_write(origin, received);
-        // This node proposed the write itself, so the transaction is already in the pipeline.
+        // This replica proposed the write itself, so the transaction is already in the pipeline.
         self.match_all(session);
     }
 

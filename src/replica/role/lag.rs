@@ -1,7 +1,7 @@
 //! Measures how far a learner's tree lags behind the commits that it has received.
 //!
 //! A learner acknowledges a proposal when it is logged, so nothing in the protocol slows the leader down for
-//! a learner that applies too slowly. [`crate::replica::node`] acts on the measurement.
+//! a learner that applies too slowly. [`crate::replica::machine`] acts on the measurement.
 
 use crate::replica::config::ReplicaConfig;
 use crate::types::{Instant, Zxid, mutant};

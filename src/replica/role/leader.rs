@@ -1,11 +1,11 @@
-//! The state of a leading node: which server owns each session, and the responses that learners are waiting
+//! The state of a leading replica: which server owns each session, and the responses that learners are waiting
 //! for.
 //!
 //! The *owner* of a session is the server that most recently accepted its client. A write that arrives
 //! through any other server was sent before the client moved. Applying it could reorder it after the client's
 //! newer writes, so the leader refuses it with `SessionMoved`.
 
-use crate::peer::{Revalidation, Touch};
+use crate::peer_proto::{Revalidation, Touch};
 use crate::replica::admit::ReconfigState;
 use crate::session::SessionTracker;
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};

@@ -13,7 +13,7 @@
 
 use super::lag::{LagLevel, LagMeter};
 use crate::auth::Identities;
-use crate::peer::{ForwardedRequest, Touch};
+use crate::peer_proto::{ForwardedRequest, Touch};
 use crate::proto::OpCode;
 use crate::replica::conn::Conn;
 use crate::replica::observe::SessionQueueStats;

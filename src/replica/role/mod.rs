@@ -1,4 +1,4 @@
-//! The roles of a node. State that only one role needs is stored in that role's variant, so it is dropped
+//! The roles of a replica. State that only one role needs is stored in that role's variant, so it is dropped
 //! when the role ends.
 
 mod forward;
@@ -21,7 +21,7 @@ pub(crate) enum RoleState {
     Looking,
     /// The member has no leader and serves only clients that accept read-only mode.
     ReadOnly,
-    /// A follower or an observer. A node also has this state while it holds its connections between two
+    /// A follower or an observer. A replica also has this state while it holds its connections between two
     /// roles.
     Learning(Box<LearnerState>),
     Leading(Box<LeaderState>),
@@ -47,7 +47,7 @@ impl RoleState {
         }
     }
 
-    /// Returns the epoch in which the node is serving, as the leader or as a learner. Returns `None` if it is
+    /// Returns the epoch in which the replica is serving, as the leader or as a learner. Returns `None` if it is
     /// not serving under an established leader.
     pub(crate) fn serving_epoch(&self) -> Option<u32> {
         match self {
@@ -57,7 +57,7 @@ impl RoleState {
         }
     }
 
-    /// Returns whether the node turns requests into transactions itself.
+    /// Returns whether the replica turns requests into transactions itself.
     pub(crate) fn proposes(&self) -> bool {
         matches!(self, RoleState::Standalone | RoleState::Leading(_))
     }

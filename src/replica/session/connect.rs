@@ -14,14 +14,14 @@
 
 use super::disconnect;
 use crate::error::Code;
-use crate::peer::{Revalidation, SessionMove, Touch};
+use crate::peer_proto::{Revalidation, SessionMove, Touch};
 use crate::proto::{ConnectRequest, ConnectResponse, OpCode, error_reply};
 use crate::replica::apply::Applier;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::context::Context;
 use crate::replica::lease::Connectivity;
 use crate::replica::observe::{Event, SessionEvent};
-use crate::replica::propose::Admitter;
+use crate::replica::propose::WriteQueue;
 use crate::replica::request::{Origin, TxnSource};
 use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
 use crate::replica::shared::Shared;
@@ -40,7 +40,7 @@ const TAKEN_OVER: &str = "its session was taken over by another connection";
 /// session.
 pub(crate) fn connect(
     cx: &mut Context<'_>,
-    admitter: &mut Admitter,
+    write_queue: &mut WriteQueue,
     applier: &mut Applier,
     conn: Arc<Conn>,
     request: &ConnectRequest,
@@ -68,9 +68,9 @@ pub(crate) fn connect(
     // Old clients do not send the read-only flag, and the response to them must not contain it either.
     conn.set_read_only_byte(request.read_only.is_some());
     if request.session_id == 0 {
-        open(cx, admitter, applier, conn, timeout);
+        open(cx, write_queue, applier, conn, timeout);
     } else {
-        resume(cx, admitter, applier, conn, request, timeout.max(0).unsigned_abs());
+        resume(cx, write_queue, applier, conn, request, timeout.max(0).unsigned_abs());
     }
 }
 
@@ -146,7 +146,13 @@ fn reason_to_refuse(
 }
 
 /// Creates a new session for `conn`.
-fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, conn: Arc<Conn>, timeout: i32) {
+fn open(
+    cx: &mut Context<'_>,
+    write_queue: &mut WriteQueue,
+    applier: &mut Applier,
+    conn: Arc<Conn>,
+    timeout: i32,
+) {
     let shared = cx.shared;
     let now = cx.now.mono;
     let id = unused_id(cx);
@@ -178,7 +184,7 @@ fn open(cx: &mut Context<'_>, admitter: &mut Admitter, applier: &mut Applier, co
         leader.set_owner(id, SessionOwner::Leader);
     }
     conn.set_session(shared.sessions.lock().track(id, timeout_ms, now));
-    admitter.open_session(cx, applier, id, timeout, TxnSource::Client(origin));
+    write_queue.open_session(cx, applier, id, timeout, TxnSource::Client(origin));
 }
 
 /// Returns a session id that is not in use. Ids are derived from the server's start time, so they can collide
@@ -196,7 +202,7 @@ fn unused_id(cx: &mut Context<'_>) -> SessionId {
 /// Resumes an existing session on `conn`, or tells the client that the session has expired.
 fn resume(
     cx: &mut Context<'_>,
-    admitter: &mut Admitter,
+    write_queue: &mut WriteQueue,
     applier: &mut Applier,
     conn: Arc<Conn>,
     request: &ConnectRequest,
@@ -217,7 +223,7 @@ fn resume(
             // From now on, writes of this session that arrive through a learner are refused.
             leader.set_owner(id, SessionOwner::Leader);
             if !session.is_local() {
-                return move_to_leader(cx, admitter, applier, conn, session);
+                return move_to_leader(cx, write_queue, applier, conn, session);
             }
         }
         // A local session, or any session on a standalone server, cannot be connected to another member, so
@@ -238,7 +244,7 @@ fn resume(
 /// Resumes a global session on one of the leader's own connections.
 fn move_to_leader(
     cx: &mut Context<'_>,
-    admitter: &mut Admitter,
+    write_queue: &mut WriteQueue,
     applier: &mut Applier,
     conn: Arc<Conn>,
     session: Arc<Session>,
@@ -247,12 +253,12 @@ fn move_to_leader(
     // Close the old connection before the move is proposed, so that none of its requests can be ordered after
     // the move.
     disconnect(cx, id, TAKEN_OVER);
-    if log_timeout(cx, admitter, applier, id, session.timeout_ms()) == LoggedTimeout::Pending {
-        admitter.propose_move(cx, applier, id, TxnSource::SessionResume(conn, session));
+    if log_timeout(cx, write_queue, applier, id, session.timeout_ms()) == LoggedTimeout::Pending {
+        write_queue.propose_move(cx, applier, id, TxnSource::SessionResume(conn, session));
         return;
     }
     begin_barrier(cx.shared, &conn);
-    if let Some(zxid) = admitter.propose_move(cx, applier, id, TxnSource::Barrier(conn.clone())) {
+    if let Some(zxid) = write_queue.propose_move(cx, applier, id, TxnSource::Barrier(conn.clone())) {
         take_over(cx, conn, session, zxid);
     }
 }
@@ -266,7 +272,7 @@ fn begin_barrier(shared: &Shared, conn: &Conn) {
 /// Decides, on the leader, whether a learner's client may resume its session, and queues the response.
 pub(crate) fn revalidate(
     cx: &mut Context<'_>,
-    admitter: &mut Admitter,
+    write_queue: &mut WriteQueue,
     applier: &mut Applier,
     from: LearnerLink,
     touch: &Touch,
@@ -282,8 +288,8 @@ pub(crate) fn revalidate(
         // If the client was connected to the leader, that connection is now stale. Learners close their stale
         // connections when they apply the move.
         disconnect(cx, session, "its session was resumed on another server");
-        let timeout = log_timeout(cx, admitter, applier, session, touch.timeout.max(0).unsigned_abs());
-        let Some(zxid) = admitter.propose_move(cx, applier, session, TxnSource::Remote) else { return };
+        let timeout = log_timeout(cx, write_queue, applier, session, touch.timeout.max(0).unsigned_abs());
+        let Some(zxid) = write_queue.propose_move(cx, applier, session, TxnSource::Remote) else { return };
         answer.moved = Some(SessionMove { zxid, last_write });
         after = if timeout == LoggedTimeout::Pending { zxid } else { Zxid::ZERO };
     }
@@ -306,7 +312,7 @@ enum LoggedTimeout {
 /// and could expire the session too early. A `createSession` for an existing session updates its timeout.
 fn log_timeout(
     cx: &mut Context<'_>,
-    admitter: &mut Admitter,
+    write_queue: &mut WriteQueue,
     applier: &mut Applier,
     id: SessionId,
     timeout_ms: u32,
@@ -315,7 +321,7 @@ fn log_timeout(
     let logged = cx.shared.store().sessions.get(&id.0).copied();
     match logged {
         Some(logged) if timeout > logged && !mutant::on("longer-timeout-unlogged") => {
-            admitter.propose_timeout(cx, applier, id, timeout);
+            write_queue.propose_timeout(cx, applier, id, timeout);
             LoggedTimeout::Pending
         }
         Some(_) if !mutant::on("resume-awaits-commit") => LoggedTimeout::Committed,

@@ -17,7 +17,7 @@ use crate::replica::apply::Applier;
 use crate::replica::context::Context;
 use crate::replica::input::StorageState;
 use crate::replica::observe::{Event, SessionEvent};
-use crate::replica::propose::Admitter;
+use crate::replica::propose::WriteQueue;
 use crate::replica::request::TxnSource;
 use crate::replica::shared::Shared;
 use crate::replica::work::{AT_ONCE, Budget};
@@ -108,7 +108,7 @@ impl Expirer {
     pub(crate) fn expire_sessions(
         &mut self,
         cx: &mut Context<'_>,
-        admitter: &mut Admitter,
+        write_queue: &mut WriteQueue,
         applier: &mut Applier,
         budget: Budget,
     ) {
@@ -140,11 +140,11 @@ impl Expirer {
         // Closing a session with many ephemerals takes several steps, and reserves the zxid until it is
         // proposed.
         while !cx.meter.is_spent(budget)
-            && !admitter.is_open()
+            && !write_queue.is_open()
             && cx.sessions.may_close()
             && let Some(id) = self.sessions.pop_front()
         {
-            admitter.close_session(cx, applier, id, 0, TxnSource::Own, None);
+            write_queue.close_session(cx, applier, id, 0, TxnSource::Own, None);
         }
     }
 
@@ -152,7 +152,7 @@ impl Expirer {
     pub(crate) fn expire_nodes(
         &mut self,
         cx: &mut Context<'_>,
-        admitter: &mut Admitter,
+        write_queue: &mut WriteQueue,
         applier: &mut Applier,
     ) {
         if cx.storage == StorageState::Failed || !cx.role.proposes() {
@@ -168,7 +168,7 @@ impl Expirer {
             // rate.
             self.next_delete = self.next_delete + cx.shared.config.container_spacing;
             // Admission checks the znode again, because a client may have added a child since the scan.
-            if let Some(zxid) = admitter.delete_container(cx, applier, &path) {
+            if let Some(zxid) = write_queue.delete_container(cx, applier, &path) {
                 if self.deletes.len() == REAPED_IN_FLIGHT {
                     self.deletes.pop_front();
                 }

@@ -69,7 +69,7 @@ pub(crate) fn disconnect_unestablished(cx: &mut Context<'_>, committed: Zxid, wh
     for conn in conns {
         cx.drop_conn(&conn, why);
     }
-    // The closes that this node proposed as the leader no longer count towards its limit on closes in flight.
+    // The closes that this replica proposed as the leader no longer count towards its limit on closes in flight.
     cx.sessions.forget_own_closes();
 }
 

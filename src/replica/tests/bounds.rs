@@ -4,12 +4,12 @@ use super::*;
 use crate::config::settings::DigestAlgorithm;
 use crate::limits::{CLOSE_PATHS_BYTES, IDENTITIES, IDENTITY_BYTES, OUTGOING_HARD, OUTSTANDING_BYTES};
 
-fn with_digest_auth() -> NodeHarness {
-    NodeHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1))
+fn with_digest_auth() -> ReplicaHarness {
+    ReplicaHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1))
 }
 
 /// Sends an auth packet for the digest user `user`. Returns whether the connection stays open.
-fn add_digest_auth(w: &mut NodeHarness, conn: &Arc<Conn>, user: &str) -> bool {
+fn add_digest_auth(w: &mut ReplicaHarness, conn: &Arc<Conn>, user: &str) -> bool {
     let proof = format!("{user}:p");
     w.send(
         conn,
@@ -46,7 +46,7 @@ fn a_required_audit_allows_only_the_digest_identities_that_it_names() {
     let mut settings = Settings::default();
     settings.audit.required = true;
     let most = ReplicaConfig::standalone(&settings, 1).max_digest_identities;
-    let mut w = NodeHarness::new(|config| config.max_digest_identities = most);
+    let mut w = ReplicaHarness::new(|config| config.max_digest_identities = most);
     let c = w.connect();
     let added = (0..IDENTITIES).take_while(|n| add_digest_auth(&mut w, &c, &format!("u{n}"))).count();
     assert_eq!(added, crate::limits::AUDIT_DIGEST_IDENTITIES);
@@ -84,18 +84,18 @@ fn auth_entries_do_not_grow_without_bound() {
 
 #[test]
 fn a_session_with_many_long_ephemerals_ends_by_a_short_transaction() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     let paths = [1, 2, 3, 4].map(|n| format!("/{n}{}", "e".repeat(CLOSE_PATHS_BYTES * 2 / 3)));
     for path in &paths {
         assert_eq!(w.create(&c, path, 1), 0);
     }
     w.send(&c, 9, OpCode::CloseSession, &Request::CloseSession);
-    while w.node.is_admitting() {
-        w.node.handle_timeout(w.now);
+    while w.replica.is_admitting() {
+        w.replica.handle_timeout(w.now);
     }
     let mut appends = Vec::new();
-    w.node.take_appends(&mut appends);
+    w.replica.take_appends(&mut appends);
     let longest = appends.iter().map(|proposal| proposal.bytes.len()).max();
     assert!(longest.is_some_and(|bytes| bytes < CLOSE_PATHS_BYTES * 3 / 2), "{longest:?}");
     w.unsynced = appends.last().map(|last| last.zxid);
@@ -108,25 +108,25 @@ fn a_session_with_many_long_ephemerals_ends_by_a_short_transaction() {
 /// Sends a request, and returns its error code and the size in bytes of the largest transaction that it
 /// produced.
 fn send_and_measure(
-    w: &mut NodeHarness,
+    w: &mut ReplicaHarness,
     conn: &Arc<Conn>,
     op: OpCode,
     request: &Request<'_>,
 ) -> (i32, usize) {
     w.send(conn, 9, op, request);
-    while w.node.is_admitting() {
-        w.node.handle_timeout(w.now);
+    while w.replica.is_admitting() {
+        w.replica.handle_timeout(w.now);
     }
     let mut appends = Vec::new();
-    w.node.take_appends(&mut appends);
+    w.replica.take_appends(&mut appends);
     w.unsynced = appends.last().map(|last| last.zxid);
     w.run_until_idle();
     let code = headers(&w.frames(conn)).pop().expect("a reply").1;
     (code, appends.iter().map(|proposal| proposal.bytes.len()).max().expect("a transaction"))
 }
 
-fn with_small_buffers() -> NodeHarness {
-    NodeHarness::new(|config| (config.max_request, config.max_transaction) = (4096, 5120))
+fn with_small_buffers() -> ReplicaHarness {
+    ReplicaHarness::new(|config| (config.max_request, config.max_transaction) = (4096, 5120))
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn a_close_whose_list_is_too_long_for_zookeeper_has_none() {
 
 #[test]
 fn one_answer_to_many_reads_is_bounded() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/a", 0), 0);
     let data = vec![7; 1 << 20];
@@ -196,7 +196,7 @@ fn one_answer_to_many_reads_is_bounded() {
 
 #[test]
 fn a_connection_with_too_much_to_send_is_closed() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.dial();
     assert!(c.push(|out| *out = vec![0; OUTGOING_HARD]).is_some());
     assert!(c.push(|out| out.push(1)).is_some());
@@ -207,12 +207,12 @@ fn a_connection_with_too_much_to_send_is_closed() {
 
 #[test]
 fn large_requests_under_way_are_bounded_by_their_bytes() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conns = [w.connect(), w.connect()];
     assert_eq!(w.create(&conns[0], "/a", 0), 0);
     let data = vec![b'x'; 100_000];
     let set = |data| Request::SetData { path: "/a".into(), data: Some(data), version: -1 };
-    let full = |w: &NodeHarness| w.shared.is_full(usize::MAX);
+    let full = |w: &ReplicaHarness| w.shared.is_full(usize::MAX);
     for n in 0..OUTSTANDING_BYTES / data.len() {
         w.send(&conns[n % 2], 1, OpCode::SetData, &set(&data));
         w.send(&conns[n % 2], 1, OpCode::SetData, &set(b"small"));
@@ -221,8 +221,8 @@ fn large_requests_under_way_are_bounded_by_their_bytes() {
     w.send(&conns[0], 1, OpCode::SetData, &set(&data));
     assert!(full(&w));
     w.sync();
-    assert!(w.node.is_behind(), "this much data takes more than one step to apply");
-    w.node.drain_commits(w.now);
+    assert!(w.replica.is_behind(), "this much data takes more than one step to apply");
+    w.replica.drain_commits(w.now);
     assert!(!full(&w), "answered requests free their share of the limit");
     for _ in 0..3 {
         w.send(&conns[1], 1, OpCode::SetData, &set(&data));
@@ -236,7 +236,7 @@ fn large_requests_under_way_are_bounded_by_their_bytes() {
 #[test]
 fn reads_after_a_write_are_accepted_only_while_their_replies_fit() {
     crate::types::mutant::assert_detects(&["queued-reads-unlimited"], || {
-        let mut w = NodeHarness::plain();
+        let mut w = ReplicaHarness::plain();
         let c = w.connect();
         assert_eq!(w.create(&c, "/a", 0), 0);
         let data = vec![7; 300_000];

@@ -18,7 +18,7 @@ fn with_a_large_session(member: usize) -> (TestEnsemble, Arc<Conn>) {
 }
 
 fn step(e: &mut TestEnsemble) {
-    e.members.iter_mut().for_each(|w| w.node.handle_timeout(w.now));
+    e.members.iter_mut().for_each(|w| w.replica.handle_timeout(w.now));
     e.settle();
 }
 
@@ -81,14 +81,14 @@ fn a_close_takes_outstanding_changes_of_its_ephemerals_into_account() {
         e.send(0, &other, 2, OpCode::Delete, &Request::Delete { path: "/e31".into(), version: -1 });
         e.send(0, &other, 3, OpCode::Create, &create("/e31", 1));
         let w = e.leader();
-        w.node.handle(Input::CloseSession(owner.session_id()), w.now);
-        w.node.handle(Input::CloseSession(owner.session_id()), w.now);
-        (0..steps_before_commit).for_each(|_| w.node.handle_timeout(w.now));
+        w.replica.handle(Input::CloseSession(owner.session_id()), w.now);
+        w.replica.handle(Input::CloseSession(owner.session_id()), w.now);
+        (0..steps_before_commit).for_each(|_| w.replica.handle_timeout(w.now));
         e.run_until_idle();
         e.assert_equal();
         let w = e.leader();
-        w.node.handle_timeout(w.now);
-        assert!(w.node.divergence().is_none() && w.node.outstanding_changes() == 0);
+        w.replica.handle_timeout(w.now);
+        assert!(w.replica.divergence().is_none() && w.replica.outstanding_changes() == 0);
         let store = w.shared.store();
         assert!(store.tree.ephemerals_count() == 1 && store.tree.find("/e31").is_some());
     }
@@ -102,10 +102,10 @@ fn a_close_is_atomic_even_if_the_leader_stops_midway() {
         e.send(0, &owner, 1, OpCode::CloseSession, &Request::CloseSession);
         (0..steps).for_each(|_| step(&mut e));
         let w = e.leader();
-        let last = durable(w.node.last_proposed());
-        w.node.start_looking(w.now);
-        assert!((0..10).any(|_| w.node.fast_forward(&last)));
-        assert!(w.shared.outstanding() == 0 && w.node.divergence().is_none());
+        let last = durable(w.replica.last_proposed());
+        w.replica.start_looking(w.now);
+        assert!((0..10).any(|_| w.replica.fast_forward(&last)));
+        assert!(w.shared.outstanding() == 0 && w.replica.divergence().is_none());
         let store = w.shared.store_for_clients().expect("the tree is whole");
         outcomes.push((store.sessions.len(), store.tree.ephemerals_count()));
     }

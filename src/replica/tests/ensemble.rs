@@ -2,7 +2,7 @@
 //! the test decides when its messages are delivered.
 
 use super::*;
-use crate::peer::{ForwardedRequest, Revalidation};
+use crate::peer_proto::{ForwardedRequest, Revalidation};
 use crate::types::LinkId;
 use crate::zab::Proposal;
 use crate::zab::leader::SyncOrigin;
@@ -18,7 +18,7 @@ pub(super) enum LeaderMessage {
 
 /// A leader and its learners. Member 0 is the leader, and the link of member `i` is `LinkId(i)`.
 pub(super) struct TestEnsemble {
-    pub members: Vec<NodeHarness>,
+    pub members: Vec<ReplicaHarness>,
     /// For each member, the undelivered messages to the leader.
     up: Vec<VecDeque<ToLeader>>,
     /// For each member, the undelivered messages from the leader.
@@ -34,7 +34,7 @@ pub(super) struct TestEnsemble {
 impl TestEnsemble {
     pub(crate) fn new(members: usize, adjust: impl Fn(&mut ReplicaConfig)) -> TestEnsemble {
         let mut ensemble = TestEnsemble {
-            members: (0..members).map(|i| NodeHarness::member(i as i64 + 1, &adjust)).collect(),
+            members: (0..members).map(|i| ReplicaHarness::member(i as i64 + 1, &adjust)).collect(),
             up: (0..members).map(|_| VecDeque::new()).collect(),
             down: (0..members).map(|_| VecDeque::new()).collect(),
             uncommitted: VecDeque::new(),
@@ -42,10 +42,10 @@ impl TestEnsemble {
             history: Vec::new(),
         };
         let now = ensemble.members[0].now;
-        ensemble.members[0].node.lead(1, now);
+        ensemble.members[0].replica.lead(1, now);
         for member in &mut ensemble.members[1..] {
-            member.node.start_learning(now);
-            member.node.serve(1, now);
+            member.replica.start_learning(now);
+            member.replica.serve(1, now);
         }
         ensemble
     }
@@ -54,7 +54,7 @@ impl TestEnsemble {
         TestEnsemble::new(members, |_| {})
     }
 
-    pub(crate) fn leader(&mut self) -> &mut NodeHarness {
+    pub(crate) fn leader(&mut self) -> &mut ReplicaHarness {
         &mut self.members[0]
     }
 
@@ -62,7 +62,7 @@ impl TestEnsemble {
     pub(crate) fn collect(&mut self) {
         let mut appends = Vec::new();
         let mut syncs = Vec::new();
-        self.members[0].node.take_appends(&mut appends);
+        self.members[0].replica.take_appends(&mut appends);
         for proposal in appends {
             self.uncommitted.push_back(proposal.zxid);
             self.history.push(proposal.clone());
@@ -70,10 +70,10 @@ impl TestEnsemble {
                 .iter_mut()
                 .for_each(|link| link.push_back(LeaderMessage::Propose(proposal.clone())));
         }
-        self.members[0].node.take_syncs(&mut syncs);
+        self.members[0].replica.take_syncs(&mut syncs);
 
         let mut words = Vec::new();
-        self.members[0].node.take_revalidations(&mut words);
+        self.members[0].replica.take_revalidations(&mut words);
         // Syncs of the leader's own clients are skipped here. Tests confirm them explicitly.
         let syncs = syncs.into_iter().filter_map(|(origin, after)| match origin {
             SyncOrigin::Learner(link) => Some((after, link, LeaderMessage::Sync)),
@@ -90,7 +90,7 @@ impl TestEnsemble {
         }
         for (member, up) in self.members.iter_mut().zip(&mut self.up).skip(1) {
             let mut out = Vec::new();
-            member.node.take_to_leader(&mut out);
+            member.replica.take_to_leader(&mut out);
             up.extend(out);
         }
     }
@@ -100,7 +100,7 @@ impl TestEnsemble {
         let link = learner(i as u64);
         let Some(packet) = self.up[i].pop_front() else { return false };
         let now = self.members[0].now;
-        let leader = &mut self.members[0].node;
+        let leader = &mut self.members[0].replica;
         match packet {
             ToLeader::Request(request, identities) => {
                 leader.handle_forwarded(link, request, identities.to_vec(), now)
@@ -115,7 +115,7 @@ impl TestEnsemble {
     pub(crate) fn down(&mut self, i: usize) -> bool {
         let Some(packet) = self.down[i].pop_front() else { return false };
         let now = self.members[i].now;
-        let node = &mut self.members[i].node;
+        let node = &mut self.members[i].replica;
         match packet {
             LeaderMessage::Propose(proposal) => {
                 node.handle_proposal(&proposal, now).expect("a good proposal")
@@ -133,7 +133,7 @@ impl TestEnsemble {
     pub(crate) fn commit(&mut self) -> bool {
         let Some(zxid) = self.uncommitted.pop_front() else { return false };
         let now = self.members[0].now;
-        self.members[0].node.handle_committed(zxid, now);
+        self.members[0].replica.handle_committed(zxid, now);
         self.down[1..].iter_mut().for_each(|link| link.push_back(LeaderMessage::Commit(zxid)));
         let (answered, waiting) =
             std::mem::take(&mut self.syncs).into_iter().partition(|(at, ..)| *at <= zxid);
@@ -162,8 +162,10 @@ impl TestEnsemble {
     /// Delivers all messages and runs all members until none of them has any work left.
     pub(crate) fn run_until_idle(&mut self) {
         self.settle();
-        while let Some(w) = self.members.iter_mut().find(|w| w.node.is_behind() || w.node.is_admitting()) {
-            w.node.handle_timeout(w.now);
+        while let Some(w) =
+            self.members.iter_mut().find(|w| w.replica.is_behind() || w.replica.is_admitting())
+        {
+            w.replica.handle_timeout(w.now);
             self.settle();
         }
     }
@@ -213,7 +215,7 @@ impl TestEnsemble {
     /// Asserts that all members have the same last zxid, digest, node count and sessions, and that no learner
     /// has detected a divergence.
     pub(crate) fn assert_equal(&self) {
-        let state = |w: &NodeHarness| {
+        let state = |w: &ReplicaHarness| {
             let store = w.shared.store();
             let mut sessions: Vec<_> = store.sessions.iter().map(|(id, t)| (*id, *t)).collect();
             sessions.sort_unstable();
@@ -221,7 +223,7 @@ impl TestEnsemble {
         };
         for member in &self.members[1..] {
             assert_eq!(state(member), state(&self.members[0]));
-            assert!(member.node.divergence().is_none());
+            assert!(member.replica.divergence().is_none());
         }
     }
 }

@@ -12,21 +12,21 @@ fn two_at_once(config: &mut ReplicaConfig) {
     config.events_at_once = 2;
 }
 
-fn xids(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
+fn xids(w: &mut ReplicaHarness, conn: &Conn) -> Vec<i32> {
     headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
 }
 
-/// Runs the node until it has no work left, and returns the number of steps.
-fn steps(w: &mut NodeHarness) -> usize {
+/// Runs the replica until it has no work left, and returns the number of steps.
+fn steps(w: &mut ReplicaHarness) -> usize {
     let step = |_: &usize| {
-        let was_behind = w.node.is_behind();
-        w.node.handle_timeout(w.now);
+        let was_behind = w.replica.is_behind();
+        w.replica.handle_timeout(w.now);
         was_behind
     };
     (0..100).take_while(step).count()
 }
 
-fn watch_all(w: &mut NodeHarness, conns: &[Arc<Conn>]) {
+fn watch_all(w: &mut ReplicaHarness, conns: &[Arc<Conn>]) {
     let watch = Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive };
     for conn in conns {
         w.send(conn, 1, OpCode::AddWatch, &watch);
@@ -34,7 +34,7 @@ fn watch_all(w: &mut NodeHarness, conns: &[Arc<Conn>]) {
     }
 }
 
-fn watchers(w: &mut NodeHarness, count: usize) -> Vec<Arc<Conn>> {
+fn watchers(w: &mut ReplicaHarness, count: usize) -> Vec<Arc<Conn>> {
     let conns: Vec<_> = (0..count).map(|_| w.connect()).collect();
     watch_all(w, &conns);
     conns
@@ -59,7 +59,7 @@ fn set_watches(count: usize) -> Request<'static> {
 
 #[test]
 fn nobody_is_answered_before_the_last_event_of_a_transaction_is_queued() {
-    let mut w = NodeHarness::new(two_at_once);
+    let mut w = ReplicaHarness::new(two_at_once);
     let all = watchers(&mut w, 5);
     let writer = &all[4];
     let reader = &all[3];
@@ -72,13 +72,13 @@ fn nobody_is_answered_before_the_last_event_of_a_transaction_is_queued() {
     w.send(pinger, xid::PING, OpCode::Ping, &Request::Ping);
     let seen: Vec<_> = all.iter().map(|conn| xids(&mut w, conn)).collect();
     assert_eq!(seen, [vec![EVENT], vec![EVENT], vec![], vec![], vec![]]);
-    assert_eq!(w.node.in_process(), 4);
+    assert_eq!(w.replica.in_process(), 4);
     assert!(steps(&mut w) >= 6);
     assert_eq!(xids(&mut w, writer), [EVENT, EVENT, 2, EVENT, 3]);
     assert_eq!(xids(&mut w, reader), [EVENT, EVENT, EVENT, 4]);
     assert_eq!(xids(&mut w, pinger), [EVENT, EVENT, EVENT, xid::PING]);
     let mut woken = Vec::new();
-    w.node.take_dirty_conns(&mut woken);
+    w.replica.take_dirty_conns(&mut woken);
     assert_eq!((woken.len(), w.shared.outstanding()), (5, 0));
 }
 
@@ -94,7 +94,7 @@ fn a_learner_holds_reads_and_syncs_back_until_the_last_event() {
     let w = &mut e.members[1];
     w.send(&all[4], 3, OpCode::GetData, &get("/a", false));
     w.send(&all[3], 4, OpCode::Sync, &Request::Sync { path: "/".into() });
-    w.node.handle_sync_response(w.now);
+    w.replica.handle_sync_response(w.now);
     assert!(xids(w, &all[4]).is_empty() && xids(w, &all[3]).is_empty());
     assert_eq!(steps(w), 2);
     assert_eq!((xids(w, &all[4]), xids(w, &all[3])), (vec![EVENT, 3], vec![EVENT, 4]));
@@ -102,7 +102,7 @@ fn a_learner_holds_reads_and_syncs_back_until_the_last_event() {
 
 #[test]
 fn a_watch_set_during_event_delivery_fires_only_for_the_next_change() {
-    let mut w = NodeHarness::new(two_at_once);
+    let mut w = ReplicaHarness::new(two_at_once);
     let _watchers = watchers(&mut w, 3);
     let writer = w.connect();
     let late = w.connect();
@@ -120,7 +120,7 @@ fn a_watch_set_during_event_delivery_fires_only_for_the_next_change() {
 
 #[test]
 fn a_set_watches_during_event_delivery_goes_through_the_core() {
-    let mut w = NodeHarness::new(two_at_once);
+    let mut w = ReplicaHarness::new(two_at_once);
     let _watchers = watchers(&mut w, 3);
     let writer = w.connect();
     let back = w.connect();
@@ -137,13 +137,13 @@ fn a_set_watches_during_event_delivery_goes_through_the_core() {
 
 #[test]
 fn the_state_between_two_steps_has_no_session_without_its_ephemerals() {
-    let mut w = NodeHarness::new(two_at_once);
+    let mut w = ReplicaHarness::new(two_at_once);
     let owner = w.connect();
     w.create(&owner, "/e", 1);
     let _watchers = watchers(&mut w, 5);
     w.send(&owner, 2, OpCode::CloseSession, &Request::CloseSession);
     w.sync();
-    assert!(w.node.is_behind() && !w.shared.store().sessions.contains_key(&owner.session_id().0));
+    assert!(w.replica.is_behind() && !w.shared.store().sessions.contains_key(&owner.session_id().0));
     steps(&mut w);
     assert_eq!((xids(&mut w, &owner), w.shared.with_sessions(|all| all.len())), (vec![2], 5));
 }
@@ -156,19 +156,19 @@ fn a_role_that_ends_between_two_steps_leaves_nothing_behind() {
     e.send(0, &all[4], 2, OpCode::Create, &create("/a", 0));
     assert!(e.commit());
     let w = e.leader();
-    let last = durable(w.node.last_proposed());
-    w.node.start_looking(w.now);
+    let last = durable(w.replica.last_proposed());
+    w.replica.start_looking(w.now);
     assert!(xids(w, &all[4]).is_empty() && all.iter().all(|conn| conn.phase() == ConnPhase::Closed));
     assert_eq!(
-        (w.shared.outstanding(), w.node.in_process(), w.shared.with_watches(|all| all.count())),
+        (w.shared.outstanding(), w.replica.in_process(), w.shared.with_watches(|all| all.count())),
         (0, 0, 0)
     );
-    assert!(w.node.fast_forward(&last) && w.shared.store_for_clients().is_some());
+    assert!(w.replica.fast_forward(&last) && w.shared.store_for_clients().is_some());
 }
 
 #[test]
 fn notifications_count_as_work_even_if_the_connection_is_already_awake() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let all = watchers(&mut w, 160);
     let writer = w.connect();
     w.create(&writer, "/a", 0);
@@ -179,16 +179,16 @@ fn notifications_count_as_work_even_if_the_connection_is_already_awake() {
 
 #[test]
 fn watchers_are_woken_once_for_transactions_that_commit_together() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let writer = w.connect();
     w.create(&writer, "/a", 0);
     let all = watchers(&mut w, STEP_WORK as usize);
     let mut woken = Vec::new();
-    w.node.take_dirty_conns(&mut woken);
+    w.replica.take_dirty_conns(&mut woken);
     woken.drain(..).for_each(|conn| conn.wake());
     (0..10).for_each(|xid| assert!(w.send(&writer, xid, OpCode::SetData, &set("/a", b""))));
     w.sync();
-    w.node.take_dirty_conns(&mut woken);
+    w.replica.take_dirty_conns(&mut woken);
     assert_eq!((woken.len(), xids(&mut w, &all[0])), (all.len() + 1, vec![EVENT; 10]));
 }
 
@@ -216,12 +216,12 @@ fn a_long_set_watches_after_a_write_takes_several_steps() {
 
 #[test]
 fn a_closing_connection_gets_no_reply_without_the_event_before_it() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/a", 0), 0);
     w.ask(&c, OpCode::GetData, &get("/a", true));
     w.send(&c, 7, OpCode::SetData, &set("/a", b"x"));
-    w.node.handle(Input::Disconnected { conn: Arc::clone(&c) }, w.now);
+    w.replica.handle(Input::Disconnected { conn: Arc::clone(&c) }, w.now);
     w.sync();
     assert_eq!(w.shared.store().tree.get("/a").unwrap().data_len(), 1);
     assert_eq!(headers(&w.frames(&c)), []);

@@ -2,7 +2,7 @@
 
 use super::ensemble::TestEnsemble;
 use super::*;
-use crate::peer::{Revalidation, Touch};
+use crate::peer_proto::{Revalidation, Touch};
 use crate::session::password;
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::SessionId;
@@ -25,7 +25,7 @@ fn a_write_goes_to_the_leader_once_and_is_answered_after_its_commit() {
     assert_eq!(e.headers(1, &c), vec![], "there is no reply before the commit");
     assert!(e.commit() && e.down(1));
     assert_eq!(e.headers(1, &c), vec![(5, 0)]);
-    assert_eq!((c.in_flight(), e.members[1].node.in_process()), (0, 0));
+    assert_eq!((c.in_flight(), e.members[1].replica.in_process()), (0, 0));
     e.assert_equal();
 }
 
@@ -172,7 +172,7 @@ fn a_connection_whose_move_may_be_lost_is_not_held() {
             let old = e.connect(1);
             let new = resume_without_commit(&mut e, i, &old);
             let member = &mut e.members[i];
-            member.node.hold(1, Duration::from_secs(5), member.now);
+            member.replica.hold(1, Duration::from_secs(5), member.now);
             assert_eq!((bystander.phase(), new.phase()), (ConnPhase::Established, ConnPhase::Closed));
         }
     });
@@ -204,15 +204,15 @@ fn transaction(session: SessionId, cxid: i32, zxid: Zxid) -> Proposal {
 
 #[test]
 fn a_client_of_an_earlier_epoch_is_accepted_only_after_the_history_is_applied() {
-    let mut w = NodeHarness::member(2, |_| {});
-    w.node.start_learning(w.now);
+    let mut w = ReplicaHarness::member(2, |_| {});
+    w.replica.start_learning(w.now);
     let last = Zxid::new(1, 5000);
     for counter in 1..=last.counter() {
-        w.node.handle_proposal(&transaction(SessionId(9), 1, Zxid::new(1, counter)), w.now).unwrap();
+        w.replica.handle_proposal(&transaction(SessionId(9), 1, Zxid::new(1, counter)), w.now).unwrap();
     }
-    w.node.handle_committed(last, w.now);
-    w.node.serve(2, w.now);
-    let connect = |w: &mut NodeHarness, seen: Zxid| {
+    w.replica.handle_committed(last, w.now);
+    w.replica.serve(2, w.now);
+    let connect = |w: &mut ReplicaHarness, seen: Zxid| {
         let conn = w.dial();
         let request = ConnectRequest {
             protocol_version: 0,
@@ -222,27 +222,27 @@ fn a_client_of_an_earlier_epoch_is_accepted_only_after_the_history_is_applied() 
             password: vec![],
             read_only: None,
         };
-        w.node.handle(accept_connect(&conn, request), w.now);
+        w.replica.handle(accept_connect(&conn, request), w.now);
         conn.phase()
     };
-    assert!(w.node.is_behind());
+    assert!(w.replica.is_behind());
     assert_eq!(connect(&mut w, last), ConnPhase::Closed);
-    w.node.drain_commits(w.now);
+    w.replica.drain_commits(w.now);
     assert_eq!(connect(&mut w, Zxid::new(1, 9000)), ConnPhase::Connecting);
     assert_eq!(connect(&mut w, Zxid::new(2, 1)), ConnPhase::Closed);
 }
 
 #[test]
 fn a_client_is_refused_if_the_leader_rejects_its_new_session() {
-    let mut w = NodeHarness::member(2, |_| {});
-    w.node.start_learning(w.now);
-    w.node.serve(1, w.now);
+    let mut w = ReplicaHarness::member(2, |_| {});
+    w.replica.start_learning(w.now);
+    w.replica.serve(1, w.now);
     let conn = w.send_connect(0, vec![], false);
     let zxid = Zxid::new(1, 1);
     let header = TxnHeader { client_id: conn.session_id().0, cxid: 0, zxid, time: 1, kind: kind::ERROR };
     let record = Record { header, txn: Txn::Error { err: Code::MarshallingError.number() }, digest: None };
-    w.node.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
-    w.node.handle_committed(zxid, w.now);
+    w.replica.handle_proposal(&Proposal { zxid, bytes: record.to_bytes().into() }, w.now).unwrap();
+    w.replica.handle_committed(zxid, w.now);
     assert_eq!(w.response(&conn).unwrap().session_id, 0);
     assert_eq!(conn.phase(), ConnPhase::Closed);
 }
@@ -252,11 +252,11 @@ fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
     let mut e = TestEnsemble::plain(2);
     let c = e.connect(1);
     let now = e.members[1].now;
-    let last = e.members[1].node.last_proposed();
+    let last = e.members[1].replica.last_proposed();
     let before = transaction(c.session_id(), 1, Zxid(last.0 + 1));
-    e.members[1].node.handle_proposal(&before, now).unwrap();
+    e.members[1].replica.handle_proposal(&before, now).unwrap();
     e.send(1, &c, 1, OpCode::Delete, &Request::Delete { path: "/x".into(), version: -1 });
-    e.members[1].node.handle_committed(before.zxid, now);
+    e.members[1].replica.handle_committed(before.zxid, now);
     assert_eq!(
         e.headers(1, &c),
         vec![],
@@ -264,12 +264,12 @@ fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
     );
     // A proposal with a different xid does not match either.
     let other = transaction(c.session_id(), 2, Zxid(last.0 + 2));
-    e.members[1].node.handle_proposal(&other, now).unwrap();
-    e.members[1].node.handle_committed(other.zxid, now);
+    e.members[1].replica.handle_proposal(&other, now).unwrap();
+    e.members[1].replica.handle_committed(other.zxid, now);
     assert_eq!(e.headers(1, &c), vec![]);
     let own = transaction(c.session_id(), 1, Zxid(last.0 + 3));
-    e.members[1].node.handle_proposal(&own, now).unwrap();
-    e.members[1].node.handle_committed(own.zxid, now);
+    e.members[1].replica.handle_proposal(&own, now).unwrap();
+    e.members[1].replica.handle_committed(own.zxid, now);
     assert_eq!(e.headers(1, &c).len(), 1);
 }
 
@@ -277,8 +277,8 @@ fn a_proposal_that_arrived_before_a_request_is_not_matched_to_it() {
 fn proposals_out_of_order_or_unreadable_end_the_role() {
     let mut e = TestEnsemble::plain(2);
     let now = e.members[1].now;
-    let last = e.members[1].node.last_proposed();
-    let node = &mut e.members[1].node;
+    let last = e.members[1].replica.last_proposed();
+    let node = &mut e.members[1].replica;
     let good = transaction(SessionId(1), 1, Zxid::new(1, 5));
     assert!(node.handle_proposal(&good, now).is_ok());
     assert!(matches!(node.handle_proposal(&good, now), Err(BadProposal::OutOfOrder { .. })));
@@ -294,21 +294,24 @@ fn a_learner_reports_each_active_session_once() {
     let mut e = TestEnsemble::plain(2);
     let a = e.connect(1);
     let b = e.connect(1);
-    let at = |w: &mut NodeHarness, ms| w.now.mono = w.now.mono + Duration::from_millis(ms);
+    let at = |w: &mut ReplicaHarness, ms| w.now.mono = w.now.mono + Duration::from_millis(ms);
     at(&mut e.members[1], 10);
     let now = e.members[1].now;
-    let all = e.members[1].node.take_touches(now);
+    let all = e.members[1].replica.take_touches(now);
     assert_eq!(all.iter().map(|t| t.session).collect::<Vec<_>>(), vec![a.session_id(), b.session_id()]);
     at(&mut e.members[1], 10);
     e.send(1, &b, 1, OpCode::GetData, &get("/", false));
     // The connection closes before the next ping, but its last request must still be reported.
     let conn = b.clone();
     let now = e.members[1].now;
-    e.members[1].node.handle(Input::Disconnected { conn }, now);
-    assert_eq!(e.members[1].node.take_touches(now), vec![Touch { session: b.session_id(), timeout: 4000 }]);
+    e.members[1].replica.handle(Input::Disconnected { conn }, now);
+    assert_eq!(
+        e.members[1].replica.take_touches(now),
+        vec![Touch { session: b.session_id(), timeout: 4000 }]
+    );
     at(&mut e.members[1], 10);
     let now = e.members[1].now;
-    assert_eq!(e.members[1].node.take_touches(now), vec![]);
+    assert_eq!(e.members[1].replica.take_touches(now), vec![]);
 }
 
 #[test]
@@ -323,13 +326,13 @@ fn touches_keep_a_session_alive_and_silence_ends_it() {
             e.leader().now.mono = e.leader().now.mono + Duration::from_millis(700);
             e.leader().now
         };
-        e.leader().node.handle_touches(&[Touch { session: a.session_id(), timeout: 4000 }], now);
-        e.leader().node.handle_timeout(now);
-        e.members[1].node.handle_timeout(now);
+        e.leader().replica.handle_touches(&[Touch { session: a.session_id(), timeout: 4000 }], now);
+        e.leader().replica.handle_timeout(now);
+        e.members[1].replica.handle_timeout(now);
         e.settle();
     }
     assert_eq!((a.phase(), b.phase()), (ConnPhase::Established, ConnPhase::Closed));
-    let found = |w: &NodeHarness, path: &str| w.shared.store().tree.find(path).is_some();
+    let found = |w: &ReplicaHarness, path: &str| w.shared.store().tree.find(path).is_some();
     assert!(found(&e.members[1], "/a") && !found(&e.members[1], "/b"));
     e.assert_equal();
 }
@@ -341,8 +344,8 @@ fn unsolicited_revalidation_and_sync_responses_are_ignored() {
     e.send(1, &c, 1, OpCode::Create, &create("/a", 0));
     let now = e.members[1].now;
     let unknown = Revalidation { session: SessionId(9), valid: true, moved: None };
-    e.members[1].node.handle_revalidation_response(unknown, now);
-    e.members[1].node.handle_sync_response(now);
+    e.members[1].replica.handle_revalidation_response(unknown, now);
+    e.members[1].replica.handle_sync_response(now);
     assert_eq!(e.headers(1, &c), vec![], "the pending write was answered");
     e.send(1, &c, 2, OpCode::Sync, &Request::Sync { path: "/a".into() });
     assert!(e.up(1) && e.down(1) && e.commit() && e.down(1));

@@ -18,8 +18,8 @@ fn body(request: &Request<'_>) -> Vec<u8> {
 }
 
 /// Returns a server with a parent `/p` whose child names fill 12 pieces, which take three steps to encode.
-fn with_large_parent() -> (NodeHarness, Arc<Conn>) {
-    let mut w = NodeHarness::plain();
+fn with_large_parent() -> (ReplicaHarness, Arc<Conn>) {
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/p", 0), 0);
     for n in 0..3 * CHILDREN_COPIED {
@@ -29,7 +29,7 @@ fn with_large_parent() -> (NodeHarness, Arc<Conn>) {
 }
 
 /// Returns the child names in `reply`, and the child names that `/p` currently has in the tree.
-fn names(w: &NodeHarness, reply: &[u8]) -> (Vec<String>, Vec<String>) {
+fn names(w: &ReplicaHarness, reply: &[u8]) -> (Vec<String>, Vec<String>) {
     let mut r = Reader::new(reply);
     assert_eq!(ReplyHeader::decode(&mut r).unwrap().err, 0);
     let count = r.i32().unwrap();
@@ -39,7 +39,7 @@ fn names(w: &NodeHarness, reply: &[u8]) -> (Vec<String>, Vec<String>) {
     (listed, store.tree.get("/p").unwrap().children().map(str::to_owned).collect())
 }
 
-fn delete(w: &mut NodeHarness, c: &Arc<Conn>, path: &str) {
+fn delete(w: &mut ReplicaHarness, c: &Arc<Conn>, path: &str) {
     assert_eq!(w.ask(c, OpCode::Delete, &Request::Delete { path: path.into(), version: -1 }).0.err, 0);
 }
 
@@ -129,7 +129,7 @@ fn no_names_are_encoded_for_a_client_without_read_permission() {
 
 #[test]
 fn many_watches_are_restored_in_batches() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/there", 0), 0);
     let missing: Vec<String> = (0..3 * WATCHES_SET_AT_ONCE).map(|n| format!("/m{n}")).collect();

@@ -1,5 +1,5 @@
 //! Tests that every kind of work makes progress, and that step size and memory stay bounded, while clients
-//! keep the node busy.
+//! keep the replica busy.
 
 use super::*;
 use crate::config::settings::DigestAlgorithm;
@@ -14,7 +14,12 @@ fn sets_of_root() -> Request<'static> {
 
 /// Runs one turn every 10 ms for 10 s of simulated time. Four clients each send `request` again as soon as
 /// they have the reply.
-fn keep_busy(w: &mut NodeHarness, op: OpCode, request: &Request<'_>, mut check: impl FnMut(&NodeHarness)) {
+fn keep_busy(
+    w: &mut ReplicaHarness,
+    op: OpCode,
+    request: &Request<'_>,
+    mut check: impl FnMut(&ReplicaHarness),
+) {
     let clients: Vec<_> = (0..4).map(|_| w.connect()).collect();
     for _ in 0..1000 {
         for conn in clients.iter().filter(|conn| conn.in_flight() == 0) {
@@ -23,7 +28,7 @@ fn keep_busy(w: &mut NodeHarness, op: OpCode, request: &Request<'_>, mut check: 
         }
         w.now.mono = w.now.mono + Duration::from_millis(10);
         w.now.wall_ms += 10;
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
         w.sync();
         check(w);
     }
@@ -34,7 +39,7 @@ fn sessions_and_ttl_nodes_expire_under_load() {
     let reads =
         Request::MultiRead(vec![MultiOp { op: OpCode::GetData, request: get("/", false) }; 4 * PARTS]);
     for (op, request) in [(OpCode::Multi, sets_of_root()), (OpCode::MultiRead, reads)] {
-        let mut w = NodeHarness::new(|config| {
+        let mut w = ReplicaHarness::new(|config| {
             config.parts_at_once = 4;
             config.container_interval = Duration::from_secs(1);
             config.container_spacing = Duration::ZERO;
@@ -60,25 +65,25 @@ fn sessions_and_ttl_nodes_expire_under_load() {
 
 #[test]
 fn long_multis_in_a_row_do_not_accumulate_applied_changes() {
-    let mut w = NodeHarness::new(|config| config.parts_at_once = 2);
+    let mut w = ReplicaHarness::new(|config| config.parts_at_once = 2);
     let conn = w.connect();
     // All multis are queued at once, so each one starts its admission in the same turn that proposes the
     // previous one.
     (0..100).for_each(|xid| _ = w.send(&conn, xid, OpCode::Multi, &sets_of_root()));
     let mut most = 0;
     while conn.in_flight() > 0 {
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
         w.sync();
-        w.node.drain_commits(w.now);
-        most = most.max(w.node.outstanding_changes());
+        w.replica.drain_commits(w.now);
+        most = most.max(w.replica.outstanding_changes());
     }
     assert!(most <= 3 * PARTS, "{most}");
 }
 
 /// Creates a znode with its own long ACL at each path. Returns the server and a connection that only the last
 /// entry of each ACL allows.
-pub(super) fn with_long_acls(paths: &[String]) -> (NodeHarness, Arc<Conn>) {
-    let mut w = NodeHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
+pub(super) fn with_long_acls(paths: &[String]) -> (ReplicaHarness, Arc<Conn>) {
+    let mut w = ReplicaHarness::new(|config| config.providers.digest = Some(DigestAlgorithm::Sha1));
     let conn = w.connect();
     for path in paths {
         let others = (0..8000).map(|n| Id::new("digest", format!("{path}{n}:x")));
@@ -136,14 +141,14 @@ fn checks_of_long_acls_count_for_queued_reads_and_for_notifications() {
         assert!(new_events <= 10 && new_replies as u64 <= 1 + STEP_WORK / 500, "{new_events} {new_replies}");
         events += new_events;
         replies += new_replies;
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
     }
     assert_eq!((events, replies + w.frames(&conn).len()), (30, 31));
 }
 
 #[test]
 fn an_answer_with_few_but_long_names_is_built_in_steps() {
-    let mut w = NodeHarness::new(|config| config.parts_at_once = 10);
+    let mut w = ReplicaHarness::new(|config| config.parts_at_once = 10);
     let conn = w.connect();
     for n in 0..4 {
         assert_eq!(w.create(&conn, &format!("/{n}{}", "e".repeat(30_000)), 1), 0);

@@ -30,7 +30,7 @@ fn a_local_session_writes_without_a_transaction_of_its_own() {
         assert_eq!((e.headers(home, &c), c.phase()), (vec![(8, 0), (9, 0)], ConnPhase::Closed));
         assert_eq!(e.history.len(), 2);
         assert!(
-            format!("{:?}", e.leader().node.role()).contains("owners: {}"),
+            format!("{:?}", e.leader().replica.role()).contains("owners: {}"),
             "the leader keeps no owner for the closed session"
         );
         e.assert_equal();
@@ -84,7 +84,7 @@ fn a_local_session_expires_on_its_own_server_without_a_transaction() {
         for _ in 0..12 {
             for member in &mut e.members {
                 member.now.mono = member.now.mono + Duration::from_millis(700);
-                member.node.handle_timeout(member.now);
+                member.replica.handle_timeout(member.now);
             }
             e.settle();
         }

@@ -6,8 +6,8 @@ use crate::auth::enforce::Enforcement;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 
-pub(super) fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness {
-    NodeHarness::new(|config| {
+pub(super) fn world(schemes: Option<&[&str]>, keep_failed: bool) -> ReplicaHarness {
+    ReplicaHarness::new(|config| {
         config.providers.sasl = true;
         config.providers.super_users = vec!["zk@R".to_owned()].into();
         let schemes = schemes.map(|list| list.iter().map(|s| (*s).to_owned()).collect());
@@ -15,7 +15,7 @@ pub(super) fn world(schemes: Option<&[&str]>, keep_failed: bool) -> NodeHarness 
     })
 }
 
-fn token(w: &mut NodeHarness, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]>) {
+fn token(w: &mut ReplicaHarness, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]>) {
     assert!(w.send(conn, xid, OpCode::Sasl, &Request::Sasl { token: token.map(AuthSecret) }));
     assert_eq!(w.token.take(), Some((xid, token.map(<[u8]>::to_vec))));
     assert!(conn.is_logging_in());
@@ -32,7 +32,7 @@ fn refused() -> SaslStep {
 }
 
 /// Returns the xid, zxid, error code and token of the connection's only queued reply.
-fn answer(w: &mut NodeHarness, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
+fn answer(w: &mut ReplicaHarness, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) {
     let frames = w.frames(conn);
     assert_eq!(frames.len(), 1);
     let mut r = Reader::new(&frames[0]);
@@ -40,7 +40,7 @@ fn answer(w: &mut NodeHarness, conn: &Conn) -> (i32, i64, i32, Option<Vec<u8>>) 
     (header.xid, header.zxid.0, header.err, r.buffer().unwrap().map(<[u8]>::to_vec))
 }
 
-pub(super) fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
+pub(super) fn log_in(w: &mut ReplicaHarness, conn: &Arc<Conn>, principal: &str) {
     token(w, conn, 1, Some(b"ap-req"));
     assert_eq!(finish_sasl(&w.shared, conn, 1, done(principal)), SaslProgress::LoggedIn);
     assert_eq!(answer(w, conn), (1, 0, 0, None));
@@ -143,7 +143,7 @@ fn a_server_side_failure_closes_the_connection_without_a_reply() {
 
 #[test]
 fn a_server_without_sasl_replies_with_a_null_token() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     token(&mut w, &c, 9, Some(b""));
     without_sasl(&c, 9);
@@ -179,15 +179,15 @@ fn a_second_login_and_a_long_token_are_refused_before_an_exchange() {
     assert_eq!(sasl_token_refusal(&c, None).unwrap().reason, Reason::SaslSequence);
 }
 
-fn end(w: &mut NodeHarness, conn: &Arc<Conn>) {
-    w.node.handle(Input::Disconnected { conn: conn.clone() }, w.now);
+fn end(w: &mut ReplicaHarness, conn: &Arc<Conn>) {
+    w.replica.handle(Input::Disconnected { conn: conn.clone() }, w.now);
     w.sync();
 }
 
 /// If SASL is required, a new session ends together with the connection whose authentication failed.
 #[test]
 fn a_session_that_was_made_for_whoever_is_refused_ends() {
-    let lives = |w: &NodeHarness, c: &Conn| w.shared.sessions.lock().get(c.session_id()).is_some();
+    let lives = |w: &ReplicaHarness, c: &Conn| w.shared.sessions.lock().get(c.session_id()).is_some();
     for (required, outlives) in [(Some(["sasl"].as_slice()), false), (None, true)] {
         let mut w = world(required, false);
         let c = w.connect();
@@ -220,9 +220,9 @@ fn a_session_that_was_renewed_outlives_the_refusal() {
 }
 
 /// Reports the connection as closed, and returns whether its session can then be resumed.
-fn session_outlives(w: &mut NodeHarness, conn: &Arc<Conn>) -> bool {
+fn session_outlives(w: &mut ReplicaHarness, conn: &Arc<Conn>) -> bool {
     let id = conn.session_id();
-    w.node.handle(Input::Disconnected { conn: conn.clone() }, w.now);
+    w.replica.handle(Input::Disconnected { conn: conn.clone() }, w.now);
     w.connect_as(id.0, crate::session::password(id).to_vec()).1.unwrap().session_id == id.0
 }
 

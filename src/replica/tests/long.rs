@@ -14,7 +14,7 @@ fn two_at_once(config: &mut ReplicaConfig) {
     config.parts_at_once = 2;
 }
 
-fn xids(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
+fn xids(w: &mut ReplicaHarness, conn: &Conn) -> Vec<i32> {
     headers(&w.frames(conn)).into_iter().map(|(xid, _)| xid).collect()
 }
 
@@ -33,14 +33,14 @@ fn list(path: &str) -> MultiOp<'_> {
     MultiOp { op: OpCode::GetChildren, request }
 }
 
-/// Runs the node until a multi is partly applied to the tree.
-fn until_midway(w: &mut NodeHarness) {
+/// Runs the replica until a multi is partly applied to the tree.
+fn until_midway(w: &mut ReplicaHarness) {
     for _ in 0..100 {
         if !w.shared.store().tree.is_at_txn_boundary() {
             return;
         }
         w.sync();
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
     }
     panic!("no multi was applied in several steps");
 }
@@ -79,9 +79,9 @@ fn part(n: u8) -> MultiOp<'static> {
 /// steps to run after sending it.
 fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec<Proposal>, Vec<String>) {
     let audit = Arc::new(AuditRecorder::default());
-    let node = |config, recovered, now, _| Node::new(config, recovered, now, audit.clone());
+    let node = |config, recovered, now, _| Replica::new(config, recovered, now, audit.clone());
     let mut w =
-        NodeHarness::build(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
+        ReplicaHarness::build(ReplicaConfig::standalone, node, |config| config.parts_at_once = parts_at_once);
     let conn = w.connect();
     let mut log = Vec::<Proposal>::new();
     w.ask(
@@ -89,10 +89,10 @@ fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec
         OpCode::AddWatch,
         &Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive },
     );
-    let mut step = |w: &mut NodeHarness| {
-        w.node.take_appends(&mut log);
-        log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
-        w.node.handle_timeout(w.now);
+    let mut step = |w: &mut ReplicaHarness| {
+        w.replica.take_appends(&mut log);
+        log.last().iter().for_each(|last| w.replica.handle_durable(&durable(last.zxid), w.now));
+        w.replica.handle_timeout(w.now);
     };
     let read =
         Request::MultiRead(vec![list("/"), MultiOp { op: OpCode::GetData, request: get("/a", false) }]);
@@ -104,7 +104,7 @@ fn outputs(parts_at_once: usize, multis: &[(Vec<u8>, u8)]) -> (Vec<Vec<u8>>, Vec
     }
     w.send(&conn, i32::MAX, OpCode::CloseSession, &Request::CloseSession);
     (0..1000).for_each(|_| step(&mut w));
-    assert_eq!((w.node.in_process(), w.shared.outstanding()), (0, 0));
+    assert_eq!((w.replica.in_process(), w.shared.outstanding()), (0, 0));
     let decisions = audit.0.lock().clone();
     (w.frames(&conn), log, decisions)
 }
@@ -121,29 +121,29 @@ proptest! {
 
 #[test]
 fn every_step_of_a_very_long_multi_is_bounded() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     let paths = names(5 * CHANGES_AT_ONCE);
     w.send(&conn, 1, OpCode::Multi, &creates(&paths, 1));
     w.send(&conn, 2, OpCode::GetEphemerals, &Request::GetEphemerals { prefix: "/".into() });
     w.send(&conn, 3, OpCode::CloseSession, &Request::CloseSession);
     for _ in 0..200 {
-        let before = w.node.work_done();
+        let before = w.replica.work_done();
         let mut log = Vec::new();
-        w.node.handle_timeout(w.now);
-        w.node.take_appends(&mut log);
-        log.last().iter().for_each(|last| w.node.handle_durable(&durable(last.zxid), w.now));
-        assert!(w.node.work_done() - before <= 3 * STEP_WORK + PARTS_AT_ONCE as u64);
+        w.replica.handle_timeout(w.now);
+        w.replica.take_appends(&mut log);
+        log.last().iter().for_each(|last| w.replica.handle_durable(&durable(last.zxid), w.now));
+        assert!(w.replica.work_done() - before <= 3 * STEP_WORK + PARTS_AT_ONCE as u64);
     }
     let frames = w.frames(&conn);
     assert_eq!(headers(&frames), [(1, 0), (2, 0), (3, 0)]);
     assert_eq!(Reader::new(&frames[1][16..]).vector(|r| r.string()).unwrap().unwrap().len(), paths.len());
-    assert_eq!((w.shared.store().tree.ephemerals_count(), w.node.in_process()), (0, 0));
+    assert_eq!((w.shared.store().tree.ephemerals_count(), w.replica.in_process()), (0, 0));
 }
 
 #[test]
 fn nobody_sees_a_part_of_a_multi() {
-    let mut w = NodeHarness::new(two_at_once);
+    let mut w = ReplicaHarness::new(two_at_once);
     let writer = w.connect();
     let reader = w.connect();
     w.ask(&reader, OpCode::Exists, &Request::Exists { path: "/n0".into(), watch: true });
@@ -172,7 +172,7 @@ fn a_session_moves_only_after_its_open_multi() {
     e.up(1);
     let new = e.members[2].send_connect(session.session_id, session.password.to_vec(), false);
     e.settle();
-    assert!(e.leader().node.is_admitting() && e.members[2].response(&new).is_none());
+    assert!(e.leader().replica.is_admitting() && e.members[2].response(&new).is_none());
     e.run_until_idle();
     assert_eq!(e.members[2].response(&new).expect("an answer").session_id, session.session_id);
     assert_eq!(e.headers(1, &old), [(1, 0)]);
@@ -191,7 +191,7 @@ fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
         for _ in 0..4 {
             pass(&mut e, 990);
             let w = e.leader();
-            w.node.handle_timeout(w.now);
+            w.replica.handle_timeout(w.now);
         }
         let writer = e.connect(0);
         e.send(0, &writer, 1, OpCode::Multi, &creates(&names(7), 0));
@@ -201,7 +201,7 @@ fn a_session_whose_client_waits_behind_an_open_multi_does_not_expire() {
         pass(&mut e, 1100);
         e.run_until_idle();
         let w = e.leader();
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
         e.settle();
         assert_eq!(e.leader().shared.store().sessions.contains_key(&session.session_id), knows_password);
     }
@@ -217,17 +217,17 @@ fn ending_a_role_abandons_an_open_multi_and_finishes_a_partly_applied_one() {
     let late = e.leader().send_connect(0, vec![0; 16], false);
     while e.leader().shared.store().tree.is_at_txn_boundary() {
         let w = e.leader();
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
         e.settle();
     }
     let w = e.leader();
-    let last = durable(w.node.last_proposed());
-    w.node.start_looking(w.now);
+    let last = durable(w.replica.last_proposed());
+    w.replica.start_looking(w.now);
     assert!(xids(w, &conn).is_empty() && late.phase() == ConnPhase::Closed && w.shared.outstanding() == 0);
-    assert!((0..10).any(|_| w.node.fast_forward(&last)));
+    assert!((0..10).any(|_| w.replica.fast_forward(&last)));
     let store = w.shared.store_for_clients().expect("the tree is whole");
     assert!(store.tree.find("/n6").is_some() && store.tree.find("/n7").is_none());
-    assert_eq!((store.tree.last_zxid(), w.node.in_process()), (*last.get(), 0));
+    assert_eq!((store.tree.last_zxid(), w.replica.in_process()), (*last.get(), 0));
 }
 
 #[test]
@@ -261,13 +261,13 @@ fn continuous_long_reads_do_not_block_commits() {
     e.send(0, &writer, 2, OpCode::Create, &create("/late", 0));
     e.settle();
     let w = &mut e.members[1];
-    (0..10).for_each(|_| w.node.handle_timeout(w.now));
+    (0..10).for_each(|_| w.replica.handle_timeout(w.now));
     assert!(w.shared.store().tree.find("/late").is_some() && xids(w, &reader) == [0, 1]);
 }
 
 #[test]
 fn long_answers_that_nobody_reads_end_their_connection() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     w.create(&conn, "/a", 0);
     w.ask(&conn, OpCode::SetData, &set("/a", &vec![7; 1 << 20]));
@@ -315,16 +315,16 @@ fn a_create2_in_a_multi_is_logged_as_a_create_and_answered_with_its_stat() {
 #[test]
 fn sequence_numbers_wrap_within_a_multi() {
     use crate::txn::{CreateTxn, Txn, TxnHeader, kind};
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let mut tree = Tree::new(w.shared.config().tree);
     let last = CreateTxn { path: "/last".into(), parent_cversion: i32::MAX - 1, ..CreateTxn::default() };
     let header = TxnHeader { zxid: Zxid(1), kind: kind::CREATE, ..TxnHeader::default() };
     tree.apply(&header, &Txn::Create(last), &mut crate::tree::Changes::discarding());
-    w.node.restore_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
+    w.replica.restore_database(RecoveredDatabase { tree, sessions: HashMap::new() }, w.now);
     let conn = w.connect();
     w.ask(&conn, OpCode::Multi, &creates(&vec!["/n".to_owned(); 4], 2));
     for path in ["/n2147483646", "/n2147483647", "/n-2147483648", "/n-2147483647"] {
         assert!(w.shared.store().tree.find(path).is_some(), "{path}");
     }
-    assert!(w.node.divergence().is_none());
+    assert!(w.replica.divergence().is_none());
 }

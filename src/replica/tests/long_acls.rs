@@ -6,16 +6,16 @@ use super::*;
 use crate::limits::{ACL_CACHED_VERDICTS, WATCHES_SET_AT_ONCE};
 use crate::proto::SetWatches;
 
-fn with_one_long_acl() -> (NodeHarness, Arc<Conn>) {
+fn with_one_long_acl() -> (ReplicaHarness, Arc<Conn>) {
     with_long_acls(&["/a".to_owned()])
 }
 
-fn read(w: &mut NodeHarness, conn: &Arc<Conn>, path: &str) -> i32 {
+fn read(w: &mut ReplicaHarness, conn: &Arc<Conn>, path: &str) -> i32 {
     w.ask(conn, OpCode::GetData, &get(path, false)).0.err
 }
 
 /// Reads the paths, and returns how many times the connection's task would have yielded.
-fn yields<'p>(w: &mut NodeHarness, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &'p str>) -> usize {
+fn yields<'p>(w: &mut ReplicaHarness, conn: &Arc<Conn>, paths: impl IntoIterator<Item = &'p str>) -> usize {
     let yields_after = |path: &&str| {
         assert_eq!(read(w, conn, path), 0);
         conn.renew_spent_acl_budget()
@@ -24,7 +24,7 @@ fn yields<'p>(w: &mut NodeHarness, conn: &Arc<Conn>, paths: impl IntoIterator<It
 }
 
 /// Replaces the ACL of `/a` with a long one that `conn` can pass only as a super user.
-fn lock_out(w: &mut NodeHarness, conn: &Arc<Conn>) {
+fn lock_out(w: &mut ReplicaHarness, conn: &Arc<Conn>) {
     let entry = |n| Acl { perms: perms::ALL, id: Id::new("digest", format!("u{n}:x")) };
     let request = Request::SetAcl { path: "/a".into(), acl: (0..8001).map(entry).collect(), version: -1 };
     assert_eq!(w.ask(conn, OpCode::SetAcl, &request).0.err, 0);
@@ -125,7 +125,7 @@ fn the_verdict_of_a_queued_read_is_not_used_for_later_identities() {
 
 #[test]
 fn a_verdict_is_cached_for_its_permission_only() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     let list: Arc<[Acl]> = vec![Acl { perms: perms::READ, ..Acl::open() }; 100].into();
     let check = |perms| conn.check_acl(&w.shared.config().providers, &conn.identities(), &list, perms);
@@ -140,7 +140,7 @@ fn a_verdict_is_cached_for_its_permission_only() {
 
 #[test]
 fn a_multi_read_of_a_client_with_many_identities_is_left_to_the_core() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     let reads = Request::MultiRead(vec![MultiOp { op: OpCode::GetData, request: get("/", false) }; 500]);
     w.send(&conn, 1, OpCode::MultiRead, &reads);

@@ -7,7 +7,7 @@ use crate::types::capacity::{DataCapacity, MemoryDivision};
 const EPHEMERAL: i32 = 1;
 const REFUSED: i32 = -1;
 
-fn set_capacity(w: &NodeHarness, bytes: u64) {
+fn set_capacity(w: &ReplicaHarness, bytes: u64) {
     w.shared.config().memory.configure(Some(DataCapacity(bytes)));
     w.shared.config().memory.update(&MemoryDivision::of_limit(1 << 30));
 }
@@ -18,7 +18,7 @@ fn delete(path: &str) -> Request<'_> {
 
 #[test]
 fn writes_in_flight_count_and_a_delete_makes_room_at_once() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     let used = w.shared.store().tree.footprint();
     set_capacity(&w, used + 2 * znode_bytes(2));
@@ -36,7 +36,7 @@ fn writes_in_flight_count_and_a_delete_makes_room_at_once() {
 
 #[test]
 fn an_election_works_however_full_the_tree_is_but_a_loop_is_stopped() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let job = w.connect();
     assert_eq!([w.create(&job, "/ha", 0), w.create(&job, "/jobs", 0)], [0, 0]);
     set_capacity(&w, 1);
@@ -59,7 +59,7 @@ fn an_election_works_however_full_the_tree_is_but_a_loop_is_stopped() {
 
 #[test]
 fn a_service_registers_under_a_large_parent_after_ordinary_writes_are_refused() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.connect();
     set_capacity(&w, 20_000);
     assert!((0..200).any(|n| w.create(&conn, &format!("/{n}"), 0) == REFUSED));
@@ -68,7 +68,7 @@ fn a_service_registers_under_a_large_parent_after_ordinary_writes_are_refused() 
 
 #[test]
 fn a_multi_is_judged_by_its_net_effect() {
-    let mut w = NodeHarness::new(|config| config.parts_at_once = 2);
+    let mut w = ReplicaHarness::new(|config| config.parts_at_once = 2);
     let conn = w.connect();
     assert_eq!(w.create(&conn, "/app", 0), 0);
     set_capacity(&w, 1);
@@ -87,7 +87,7 @@ fn a_multi_is_judged_by_its_net_effect() {
 
 #[test]
 fn a_job_that_takes_one_lock_after_another_is_stopped() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let job = w.connect();
     set_capacity(&w, 20_000);
     let mut parent = String::new();

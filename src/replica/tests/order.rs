@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn nothing_is_answered_before_it_is_durable() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     w.send(&c, 1, OpCode::Create, &create("/a", 0));
     w.send(&c, 2, OpCode::GetData, &get("/a", false));
@@ -17,7 +17,7 @@ fn nothing_is_answered_before_it_is_durable() {
 
 #[test]
 fn a_read_between_two_writes_sees_the_first_and_not_the_second() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     assert_eq!(w.create(&c, "/a", 0), 0);
     w.send(&c, 1, OpCode::SetData, &set("/a", b"one"));
@@ -32,7 +32,7 @@ fn a_read_between_two_writes_sees_the_first_and_not_the_second() {
 
 #[test]
 fn an_event_leaves_before_any_reply_computed_after_its_change() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let b = w.connect();
     w.create(&a, "/n", 0);
@@ -48,7 +48,7 @@ fn an_event_leaves_before_any_reply_computed_after_its_change() {
 
 #[test]
 fn events_are_withheld_from_who_may_not_read() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let b = w.connect();
     let mode = AddWatchMode::PersistentRecursive;
@@ -65,11 +65,11 @@ fn events_are_withheld_from_who_may_not_read() {
 
 #[test]
 fn a_failed_write_takes_a_zxid_and_an_undecodable_one_does_not() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
-    let before = w.node.last_proposed();
+    let before = w.replica.last_proposed();
     assert_eq!(w.create(&c, "/no/parent", 0), Code::NoNode.number());
-    assert_eq!(w.node.last_proposed().0, before.0 + 1);
+    assert_eq!(w.replica.last_proposed().0, before.0 + 1);
     let mut body = Vec::new();
     let mut wr = Writer::new(&mut body);
     wr.i32(5);
@@ -77,13 +77,13 @@ fn a_failed_write_takes_a_zxid_and_an_undecodable_one_does_not() {
     wr.i32(99);
     assert!(w.feed(&c, &body));
     assert_eq!(headers(&w.frames(&c)), vec![(5, Code::MarshallingError.number())]);
-    assert_eq!(w.node.last_proposed().0, before.0 + 1);
+    assert_eq!(w.replica.last_proposed().0, before.0 + 1);
 }
 
 #[test]
 fn unknown_and_internal_operations_close_after_unimplemented() {
     for op in [0, 10, 13, 20, 99, -10] {
-        let mut w = NodeHarness::plain();
+        let mut w = ReplicaHarness::plain();
         let c = w.connect();
         let mut body = Vec::new();
         let mut wr = Writer::new(&mut body);

@@ -9,23 +9,23 @@ use crate::watch::WatchKind;
 
 const SURVEY: &str = "policy.s.path=/, /tree/inner\npolicy.s.mode=report";
 
-pub(super) fn configure(w: &NodeHarness, lines: &str) {
+pub(super) fn configure(w: &ReplicaHarness, lines: &str) {
     let pairs = lines.lines().filter_map(|line| line.split_once('='));
     let (settings, errors) = AccessSettings::parse(pairs.map(|(key, value)| (key.to_owned(), value)));
     assert_eq!(errors, []);
     w.shared.config().access.configure(&settings);
 }
 
-fn connect_user(w: &mut NodeHarness, principal: &str) -> Arc<Conn> {
+fn connect_user(w: &mut ReplicaHarness, principal: &str) -> Arc<Conn> {
     let conn = w.connect();
     log_in(w, &conn, principal);
     conn
 }
 
 /// Closes `conn`, and resumes its session if that still exists.
-fn reconnect(w: &mut NodeHarness, conn: &Arc<Conn>) -> Option<Arc<Conn>> {
+fn reconnect(w: &mut ReplicaHarness, conn: &Arc<Conn>) -> Option<Arc<Conn>> {
     let id = conn.session_id();
-    w.node.handle(Input::Disconnected { conn: conn.clone() }, w.now);
+    w.replica.handle(Input::Disconnected { conn: conn.clone() }, w.now);
     w.run_until_idle();
     let password = w.shared.config().passwords.issue(id).0.to_vec();
     let (again, response) = w.connect_as(id.0, password);
@@ -33,7 +33,7 @@ fn reconnect(w: &mut NodeHarness, conn: &Arc<Conn>) -> Option<Arc<Conn>> {
 }
 
 /// Returns the subtree, the permission bits and the count of each row.
-fn rows(w: &NodeHarness) -> Vec<String> {
+fn rows(w: &ReplicaHarness) -> Vec<String> {
     let log = w.shared.config().access.rules().violations.lock().clone();
     let all = log.clients.values().flatten();
     let mut rows: Vec<_> =

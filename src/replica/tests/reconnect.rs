@@ -9,8 +9,8 @@ use crate::proto::{EventKind, SetWatches};
 
 /// Returns a server on which only `hdfs@R` and the digest user `owner` may read `/secret`, together with the
 /// owner's connection.
-fn with_secret() -> (NodeHarness, Arc<Conn>) {
-    let mut w = NodeHarness::new(|config| config.providers.sasl = true);
+fn with_secret() -> (ReplicaHarness, Arc<Conn>) {
+    let mut w = ReplicaHarness::new(|config| config.providers.sasl = true);
     let owner = w.connect();
     add_auth(&mut w, &owner, "owner:pw");
     let acl =
@@ -21,17 +21,17 @@ fn with_secret() -> (NodeHarness, Arc<Conn>) {
     (w, owner)
 }
 
-fn add_auth(w: &mut NodeHarness, conn: &Arc<Conn>, login: &str) {
+fn add_auth(w: &mut ReplicaHarness, conn: &Arc<Conn>, login: &str) {
     let request = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(login.as_bytes())) };
     assert!(w.send(conn, xid::AUTH, OpCode::Auth, &request));
 }
 
-fn sasl_step(w: &mut NodeHarness, conn: &Arc<Conn>, step: SaslStep) {
+fn sasl_step(w: &mut ReplicaHarness, conn: &Arc<Conn>, step: SaslStep) {
     assert!(w.send(conn, 1, OpCode::Sasl, &Request::Sasl { token: None }));
     finish_sasl(&w.shared, conn, 1, step);
 }
 
-fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
+fn log_in(w: &mut ReplicaHarness, conn: &Arc<Conn>, principal: &str) {
     let name = principal.to_owned();
     let login = SaslLogin {
         mechanism: Mechanism::Gssapi,
@@ -44,7 +44,7 @@ fn log_in(w: &mut NodeHarness, conn: &Arc<Conn>, principal: &str) {
 }
 
 /// Sends a `setWatches` request with a data watch, an exists watch and a child watch on each path.
-fn set_watches(w: &mut NodeHarness, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
+fn set_watches(w: &mut ReplicaHarness, conn: &Arc<Conn>, seen: i64, paths: &[&str]) {
     let paths = || paths.iter().map(|path| (*path).into()).collect();
     let lists = SetWatches {
         relative_zxid: seen,
@@ -58,7 +58,7 @@ fn set_watches(w: &mut NodeHarness, conn: &Arc<Conn>, seen: i64, paths: &[&str])
     w.run_until_idle();
 }
 
-fn events(w: &mut NodeHarness, conn: &Conn) -> Vec<i32> {
+fn events(w: &mut ReplicaHarness, conn: &Conn) -> Vec<i32> {
     let frames = w.frames(conn);
     let event = |frame: &Vec<u8>| {
         let mut r = Reader::new(frame);
@@ -192,8 +192,8 @@ fn a_full_list_disconnects_only_a_client_that_may_see_an_event() {
 
 /// Returns a server on which `/app` belongs to the group `hadoop`, with a connection of `owner` and one of `hdfs`.
 /// The groups of `hdfs` are unknown, and its lookup may be overdue.
-fn with_unknown_groups(is_overdue: bool) -> (NodeHarness, Arc<Conn>, Arc<Conn>) {
-    let mut w = NodeHarness::new(|config| config.providers.sasl = true);
+fn with_unknown_groups(is_overdue: bool) -> (ReplicaHarness, Arc<Conn>, Arc<Conn>) {
+    let mut w = ReplicaHarness::new(|config| config.providers.sasl = true);
     configure(&w, "policy.a.path=/app\npolicy.a.all=group:hadoop, sasl:owner");
     if is_overdue {
         w.shared.config().access.set_lookup_overdue("hdfs");
@@ -206,13 +206,13 @@ fn with_unknown_groups(is_overdue: bool) -> (NodeHarness, Arc<Conn>, Arc<Conn>) 
     (w, owner, client)
 }
 
-fn answer_lookup(w: &NodeHarness, groups: &[&str]) {
+fn answer_lookup(w: &ReplicaHarness, groups: &[&str]) {
     let groups: Vec<_> = groups.iter().map(|name| (*name).to_owned()).collect();
     w.shared.config().access.set_system_groups("hdfs", &groups);
     w.shared.config().access.set_lookup_finished("hdfs");
 }
 
-fn watch_all(w: &mut NodeHarness, conn: &Arc<Conn>) {
+fn watch_all(w: &mut ReplicaHarness, conn: &Arc<Conn>) {
     let request = Request::AddWatch { path: "/".into(), mode: AddWatchMode::PersistentRecursive };
     assert_eq!(w.ask(conn, OpCode::AddWatch, &request).0.err, 0);
 }

@@ -35,14 +35,14 @@ pub(super) fn multi(path: &str) -> Request<'_> {
     Request::Multi(vec![check(), MultiOp { op: OpCode::Create, request: create(path, 0) }, check()])
 }
 
-fn audited_node(adjust: impl FnOnce(&mut ReplicaConfig)) -> (NodeHarness, Arc<AuditedParts>) {
+fn audited_node(adjust: impl FnOnce(&mut ReplicaConfig)) -> (ReplicaHarness, Arc<AuditedParts>) {
     let parts = Arc::new(AuditedParts::default());
-    let node = |config, recovered, now, _| Node::new(config, recovered, now, parts.clone());
-    (NodeHarness::build(ReplicaConfig::standalone, node, adjust), parts)
+    let node = |config, recovered, now, _| Replica::new(config, recovered, now, parts.clone());
+    (ReplicaHarness::build(ReplicaConfig::standalone, node, adjust), parts)
 }
 
 /// Returns the code in the header of the only queued reply, and the codes of its results.
-fn reply_codes(w: &mut NodeHarness, conn: &Conn) -> (i32, Vec<i32>) {
+fn reply_codes(w: &mut ReplicaHarness, conn: &Conn) -> (i32, Vec<i32>) {
     let frames = w.frames(conn);
     let [frame] = &frames[..] else { panic!("{} frames", frames.len()) };
     let mut r = Reader::new(frame);
@@ -51,7 +51,7 @@ fn reply_codes(w: &mut NodeHarness, conn: &Conn) -> (i32, Vec<i32>) {
 
 #[test]
 fn a_refused_operation_looks_as_if_an_acl_had_refused_it() {
-    type Cause = fn(&mut NodeHarness, &Arc<Conn>);
+    type Cause = fn(&mut ReplicaHarness, &Arc<Conn>);
     let acl: Cause = |w, conn| {
         let acl = vec![Acl { perms: perms::READ, ..Acl::open() }];
         assert_eq!(
@@ -60,7 +60,7 @@ fn a_refused_operation_looks_as_if_an_acl_had_refused_it() {
         );
     };
     let policy: Cause = |w, _| configure(w, "policy.a.path=/a\npolicy.a.read=world:anyone");
-    let disk: Cause = |w, _| w.node.handle_storage(StorageState::Full);
+    let disk: Cause = |w, _| w.replica.handle_storage(StorageState::Full);
     let memory: Cause = |w, _| {
         w.shared.config().memory.configure(Some(DataCapacity(1)));
         w.shared.config().memory.update(&MemoryDivision::of_limit(1 << 30));
@@ -99,7 +99,7 @@ fn a_throttled_multi_has_its_error_in_the_header_too_and_a_short_audit_record() 
         let accepted = accept(&w.shared, &conn, &body, w.now.mono, w.now, false);
         let Accepted::ToCore(Input::Request(mut request)) = accepted else { panic!("{accepted:?}") };
         assert!(request.throttle());
-        w.node.handle(Input::Request(request), w.now);
+        w.replica.handle(Input::Request(request), w.now);
         assert_eq!(
             reply_codes(&mut w, &conn),
             (sent.number(), [sent, LATER, LATER].map(Code::number).into())
@@ -112,7 +112,7 @@ fn a_throttled_multi_has_its_error_in_the_header_too_and_a_short_audit_record() 
 fn a_failed_disk_refuses_a_multi_with_results() {
     let (mut w, audited) = audited_node(|_| {});
     let conn = w.connect();
-    w.node.handle_storage(StorageState::Failed);
+    w.replica.handle_storage(StorageState::Failed);
     w.send(&conn, 1, OpCode::Multi, &multi("/a"));
     let codes = [Code::SystemError, LATER, LATER].map(Code::number);
     assert_eq!(reply_codes(&mut w, &conn), (codes[0], codes.into()));
@@ -129,8 +129,8 @@ fn a_follower_derives_the_results_if_its_leader_sends_only_an_error() {
     let header = TxnHeader { client_id: conn.session_id().0, cxid: 5, zxid, time: 0, kind: kind::ERROR };
     let mut bytes = Vec::new();
     encode(&Record { header, txn: Txn::Error { err: Code::SystemError.number() }, digest: None }, &mut bytes);
-    follower.node.handle_proposal(&Proposal { zxid, bytes: bytes.into() }, follower.now).unwrap();
-    follower.node.handle_committed(zxid, follower.now);
+    follower.replica.handle_proposal(&Proposal { zxid, bytes: bytes.into() }, follower.now).unwrap();
+    follower.replica.handle_committed(zxid, follower.now);
     let codes = [Code::SystemError, LATER, LATER].map(Code::number);
     assert_eq!(reply_codes(follower, &conn), (codes[0], codes.into()));
 }

@@ -36,8 +36,8 @@ fn request(op: OpCode) -> Option<Request<'static>> {
 
 /// Returns a server and a connection with the identity [`ME`], which has exactly the permissions `granted` on
 /// `/vault`.
-fn vault(granted: i32) -> (NodeHarness, Arc<Conn>) {
-    let mut w = NodeHarness::new(|config| {
+fn vault(granted: i32) -> (ReplicaHarness, Arc<Conn>) {
+    let mut w = ReplicaHarness::new(|config| {
         config.providers.digest = Some(crate::config::settings::DigestAlgorithm::Sha1);
     });
     let owner = w.connect();

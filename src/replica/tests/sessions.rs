@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn a_session_can_be_resumed_only_with_its_password() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let id = a.session_id();
     let (_, refused) = w.connect_as(id.0, vec![9; 16]);
@@ -23,7 +23,7 @@ fn a_session_can_be_resumed_only_with_its_password() {
 
 #[test]
 fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let conn = w.dial();
     let request = ConnectRequest {
         protocol_version: 0,
@@ -43,7 +43,7 @@ fn a_client_that_has_seen_a_later_zxid_is_disconnected_without_a_response() {
 
 #[test]
 fn closing_a_session_also_deletes_its_ephemerals_in_flight() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let b = w.connect();
     w.create(&a, "/e1", 1);
@@ -60,7 +60,7 @@ fn closing_a_session_also_deletes_its_ephemerals_in_flight() {
 
 #[test]
 fn closing_a_session_keeps_a_znode_that_another_session_has_recreated() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let b = w.connect();
     w.create(&a, "/e", 1);
@@ -75,12 +75,12 @@ fn closing_a_session_keeps_a_znode_that_another_session_has_recreated() {
 
 #[test]
 fn a_silent_session_expires_and_its_connection_is_closed() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     w.create(&c, "/e", 1);
     for _ in 0..8 {
-        w.now.mono = w.node.poll_timeout();
-        w.node.handle_timeout(w.now);
+        w.now.mono = w.replica.poll_timeout();
+        w.replica.handle_timeout(w.now);
         w.sync();
     }
     assert_eq!(c.phase(), ConnPhase::Closed);

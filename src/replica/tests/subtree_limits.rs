@@ -11,7 +11,7 @@ fn the_parts_of_a_half_applied_multi_count_once() {
         subject: LimitSubject::Path("/jobs".to_owned()),
         allowances: figures,
     };
-    let mut w = NodeHarness::new(|config| {
+    let mut w = ReplicaHarness::new(|config| {
         config.parts_at_once = 2;
         config.subtree_limits.set(&[limit]);
     });
@@ -23,7 +23,7 @@ fn the_parts_of_a_half_applied_multi_count_once() {
     w.send(&first, 1, OpCode::Multi, &Request::Multi(parts.collect()));
     let is_midway = (0..1000).any(|_| {
         w.sync();
-        w.node.handle_timeout(w.now);
+        w.replica.handle_timeout(w.now);
         !w.shared.store().tree.is_at_txn_boundary()
     });
     assert!(is_midway);

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 #[test]
 fn a_multi_is_all_or_nothing() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     let ops = vec![
         MultiOp { op: OpCode::Create, request: create("/m", 0) },
@@ -35,7 +35,7 @@ fn a_multi_is_all_or_nothing() {
 #[test]
 fn children_are_named_and_counted_as_in_zookeeper() {
     assert_detects(&["error-code", "sequence-without-padding", "cversion-skips-delete"], || {
-        let mut w = NodeHarness::plain();
+        let mut w = ReplicaHarness::plain();
         let c = w.connect();
         assert_eq!(w.create(&c, "/a/s-", 2), Code::NoNode.number());
         assert_eq!(w.create(&c, "/a", 0), 0);
@@ -49,7 +49,7 @@ fn children_are_named_and_counted_as_in_zookeeper() {
 #[test]
 fn a_hard_quota_refuses_a_create() {
     assert_detects(&["quota-ignored"], || {
-        let mut w = NodeHarness::new(|config| config.enforce_quota = true);
+        let mut w = ReplicaHarness::new(|config| config.enforce_quota = true);
         let c = w.connect();
         for (path, data) in [
             ("/q", ""),
@@ -71,7 +71,7 @@ fn a_hard_quota_refuses_a_create() {
 #[test]
 fn the_reply_to_an_auth_packet_has_no_zxid() {
     assert_detects(&["zxid-in-auth-reply"], || {
-        let mut w = NodeHarness::plain();
+        let mut w = ReplicaHarness::plain();
         let c = w.connect();
         assert_eq!(w.create(&c, "/a", 0), 0);
         let auth = Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"bob:pw")) };
@@ -82,16 +82,16 @@ fn the_reply_to_an_auth_packet_has_no_zxid() {
 
 #[test]
 fn a_full_disk_refuses_growth_but_allows_deletes_and_reads() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     w.create(&c, "/a", 0);
-    w.node.handle_storage(StorageState::Full);
+    w.replica.handle_storage(StorageState::Full);
     assert_eq!(w.create(&c, "/b", 0), Code::SystemError.number());
     assert_eq!(w.ask(&c, OpCode::SetData, &set("/a", b"x")).0.err, Code::SystemError.number());
     assert_eq!(w.ask(&c, OpCode::GetData, &get("/a", false)).0.err, 0);
     let delete = Request::Delete { path: "/a".into(), version: -1 };
     assert_eq!(w.ask(&c, OpCode::Delete, &delete).0.err, 0);
-    w.node.handle_storage(StorageState::Good);
+    w.replica.handle_storage(StorageState::Good);
     assert_eq!(w.create(&c, "/b", 0), 0);
 }
 
@@ -101,11 +101,11 @@ fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room(
     const BREADCRUMB: &str = "/ha/ActiveBreadCrumb";
     let refused = Code::SystemError.number();
     let has_room = Arc::new(AtomicBool::new(true));
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     w.shared.track_election_room(Arc::clone(&has_room));
     let c = w.connect();
     w.create(&c, "/ha", 0);
-    w.node.handle_storage(StorageState::Full);
+    w.replica.handle_storage(StorageState::Full);
     assert_eq!(w.create(&c, BREADCRUMB, 0), refused, "without the lock");
     assert_eq!(w.create(&c, "/ha/lock", 1), 0);
     assert_eq!(w.create(&c, BREADCRUMB, 0), 0);
@@ -131,17 +131,17 @@ fn a_leader_with_a_full_disk_admits_less_than_the_reserve_of_its_followers() {
     assert_eq!(e.ask(1, &c, OpCode::Create, &create("/lock", 1)), 0);
     assert_eq!(e.ask(1, &c, OpCode::Create, &create(BREADCRUMB, 0)), 0);
     for _ in 0..2 {
-        e.leader().node.handle_storage(StorageState::Full);
+        e.leader().replica.handle_storage(StorageState::Full);
         let write = set(BREADCRUMB, &[7; 2048]);
         let admitted = (0..3000).take_while(|_| e.ask(1, &c, OpCode::SetData, &write) == 0).count();
         assert!((1500..2048).contains(&admitted), "{admitted}");
-        e.leader().node.handle_storage(StorageState::Good);
+        e.leader().replica.handle_storage(StorageState::Good);
     }
 }
 
 #[test]
 fn container_and_ttl_nodes_are_reaped() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let c = w.connect();
     let acl = vec![Acl::open()];
     let kinds = [(CreateKind::Container, "/c", 4), (CreateKind::Ttl(50), "/t", 5)];
@@ -153,9 +153,9 @@ fn container_and_ttl_nodes_are_reaped() {
     w.ask(&c, OpCode::Delete, &Request::Delete { path: "/c/child".into(), version: -1 });
     w.now.mono = Instant::from_millis(70_000);
     w.now.wall_ms += 70_000;
-    w.node.handle_timeout(w.now);
+    w.replica.handle_timeout(w.now);
     w.now.mono = Instant::from_millis(70_100);
-    w.node.handle_timeout(w.now);
+    w.replica.handle_timeout(w.now);
     w.sync();
     assert!(w.shared.store().tree.find("/c").is_none());
     assert!(w.shared.store().tree.find("/t").is_none());
@@ -163,7 +163,7 @@ fn container_and_ttl_nodes_are_reaped() {
 
 #[test]
 fn get_acl_masks_digest_hashes_for_other_clients() {
-    let mut w = NodeHarness::plain();
+    let mut w = ReplicaHarness::plain();
     let a = w.connect();
     let b = w.connect();
     w.ask(&a, OpCode::Auth, &Request::Auth { scheme: "digest".into(), auth: Some(AuthSecret(b"bob:pw")) });
@@ -227,7 +227,7 @@ proptest! {
     fn admission_and_apply_agree(
         writes in proptest::collection::vec((arbitrary_write(), 0usize..4, 0u8..8, any::<bool>()), 1..60)
     ) {
-        let mut w = NodeHarness::plain();
+        let mut w = ReplicaHarness::plain();
         let clients = [w.connect(), w.connect(), w.connect(), w.connect()];
         let mut sent = [0; 4];
         let mut ended = [false; 4];

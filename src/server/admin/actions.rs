@@ -6,8 +6,8 @@
 use std::time::{Duration, Instant};
 
 use crate::limits::ACTION_TIMEOUT_MS;
+use crate::member::{MemberInput, TransferError};
 use crate::replica::Input;
-use crate::replica::member::{MemberInput, TransferError};
 use crate::server::runtime::CoreMessage;
 use crate::server::runtime::state::ServerState;
 use crate::types::{ServerId, SessionId};

@@ -64,7 +64,7 @@ pub(crate) struct Mechanisms {
 
 /// A SASL token from a client, together with everything that is needed to reply to it.
 pub(crate) struct SaslRequest {
-    /// The state that the node shares with connections.
+    /// The state that the replica shares with connections.
     pub shared: Arc<Shared>,
     /// The inbox of the core loop.
     pub core: Arc<Queue<CoreMessage>>,

@@ -1,6 +1,6 @@
 //! Reports why the server has closed a client's connection, and whose it was.
 //!
-//! Failed authentications, and the connections that the node closes, are logged by the observer instead.
+//! Failed authentications, and the connections that the replica closes, are logged by the observer instead.
 //!
 //! # Invariants
 //!
@@ -32,7 +32,7 @@ pub(super) struct CloseLog {
 }
 
 impl CloseLog {
-    /// Logs and counts the close. This must precede the node's handling of it, which passes the cause on to the
+    /// Logs and counts the close. This must precede the replica's handling of it, which passes the cause on to the
     /// history of the session.
     #[inline]
     pub(super) fn report(&self, metrics: &Metrics, conn: &Conn, why: &CloseReason) {

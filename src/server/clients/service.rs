@@ -101,7 +101,7 @@ pub(crate) struct ClientService {
     /// Supplies the answers to four-letter words.
     monitor: Arc<ServerMonitor>,
     metrics: Arc<Metrics>,
-    /// Audits the events that happen outside the node, such as TLS handshakes.
+    /// Audits the events that happen outside the replica, such as TLS handshakes.
     audit: Option<Auditor>,
     audit_backpressure: Option<Arc<AuditBackpressure>>,
     /// The sessions that have not authenticated yet. This is present only if authentication is required.

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use tracing::{info, warn};
 
+use crate::member::{Abstention, RoleChange};
 use crate::metrics::Metrics;
 use crate::os::clock;
-use crate::peer::PacketKind;
-use crate::replica::member::{Abstention, RoleChange};
+use crate::peer_proto::PacketKind;
 use crate::replica::{ApplyLag, LagLevel};
 use crate::types::{Instant, Zxid};
 use crate::zab::sites::SiteStatus;
@@ -288,7 +288,7 @@ mod tests {
     use crate::types::ServerId;
 
     fn change(role: ServerRole, serving: bool) -> RoleChange {
-        let why = crate::replica::member::RoleChangeReason::Elected;
+        let why = crate::member::RoleChangeReason::Elected;
         RoleChange { role, leader: Some(ServerId(1)), epoch: 1, serving, why }
     }
 

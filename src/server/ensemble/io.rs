@@ -17,13 +17,13 @@ use super::learners::LearnerTracker;
 use super::store::{LogChunks, SnapshotChunks};
 use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
-use crate::driver::SnapshotSender;
+use crate::disk_worker::SnapshotSender;
+use crate::member::{LastCopyWarning, LinkItem, Member, MemberOutput, RoleChange};
 use crate::net::KillReason;
 use crate::net::election::ElectionNetwork;
 use crate::net::peering::PeerAuth;
 use crate::net::quorum::{LinkOut, LinkPort, Links};
 use crate::os::clock;
-use crate::replica::member::{LastCopyWarning, LinkItem, Member, MemberOutput, RoleChange};
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::server::failure::ConfigNotSaved;
@@ -215,7 +215,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
         self.metrics.record_role_change(change, clock::mono());
         // The status was updated first, so no new client is admitted while the existing ones are being
-        // closed. If the node holds its connections open during the election (`electionHoldMs`), none are
+        // closed. If the replica holds its connections open during the election (`electionHoldMs`), none are
         // closed here.
         if !serving && !self.server.shared().is_some_and(|shared| shared.is_holding()) {
             self.server.listeners().kill_all(KillReason::NotServing);
@@ -234,7 +234,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             // Stop reading from a link while the disk installs the snapshot that arrived over it.
             links.pause_reading(member.installing());
         }
-        self.metrics.record_commits(member.node().committed());
+        self.metrics.record_commits(member.replica().committed());
         self.metrics.update_repair_state(member.needs_repair());
         let abstention = member.abstention();
         if let Some(reason) =
@@ -243,7 +243,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             warn!("this member cannot help to elect a leader: {reason}");
         }
         self.status.set_abstention(abstention);
-        self.metrics.update_lag(member.node().apply_lag());
+        self.metrics.update_lag(member.replica().apply_lag());
         self.metrics.update_cut_off(member.is_cut_off());
         self.metrics.update_disk_stall(member.is_disk_stalled());
         self.metrics.set_leader_refused(member.refuses_leader());

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::member::{Member, MemberInput};
 use crate::os::clock;
-use crate::replica::member::{Member, MemberInput};
 use crate::server::runtime::ensemble_status::{EnsembleStatus, LearnerSummary};
 use crate::types::{Instant, LinkId};
 

@@ -1,4 +1,4 @@
-//! Runs an ensemble member by connecting the state machine in [`crate::replica::member`] to the network and
+//! Runs an ensemble member by connecting the state machine in [`crate::member`] to the network and
 //! the disk.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! Adapts [`crate::replica::member`] to the core loop, and executes the member's outputs.
+//! Adapts [`crate::member`] to the core loop, and executes the member's outputs.
 //!
 //! # Invariants
 //!
@@ -17,10 +17,10 @@ use tracing::{error, info, warn};
 
 use super::io::MemberIo;
 use crate::disk::Disk;
-use crate::driver::HistoryLock;
-use crate::peer::Packet;
-use crate::replica::member::{Member, MemberInput, MemberOutput};
-use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
+use crate::disk_worker::HistoryLock;
+use crate::member::{Member, MemberInput, MemberOutput};
+use crate::peer_proto::Packet;
+use crate::replica::{Conn, DiskDone, DiskOp, Input, Replica, Request};
 use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::lanes::TimeSlice;
 use crate::server::runtime::state_machine::StateMachine;
@@ -110,7 +110,7 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
                 && packets.as_slice().first().is_some_and(|next| next.kind.is_batchable());
             if is_run_continued && batched_bytes <= BATCHED_PROPOSAL_BYTES {
                 // Skipping the check of `budget` is safe: there are no more ACKs and COMMITs than one read
-                // from the link delivers, and the node applies transactions in bounded steps.
+                // from the link delivers, and the replica applies transactions in bounded steps.
                 self.member.handle_batched(link, packet, now);
                 continue;
             }
@@ -154,8 +154,8 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         self.member.take_dirty_conns(into);
     }
 
-    fn node(&self) -> &Node {
-        self.member.node()
+    fn replica(&self) -> &Replica {
+        self.member.replica()
     }
 
     fn assigns_zxids(&self) -> bool {

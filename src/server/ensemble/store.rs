@@ -16,7 +16,7 @@ use bytes::BytesMut;
 use tracing::warn;
 
 use crate::disk::Disk;
-use crate::driver::{
+use crate::disk_worker::{
     BackgroundWork, LogSender, SnapshotReceiveError, SnapshotReceiver, SnapshotSendError, SnapshotSender,
 };
 use crate::limits::SNAPSHOT_STEP;

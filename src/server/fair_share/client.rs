@@ -286,7 +286,7 @@ impl ClientState {
         Some(*self.decision.insert(turn))
     }
 
-    /// Records that the oldest request will be passed to the node.
+    /// Records that the oldest request will be passed to the replica.
     fn admit(&mut self, asked: &RequestDemand, turn: Turn) -> Turn {
         if let Some(new) = asked.watches {
             self.pending_watches.add(new);
@@ -314,7 +314,7 @@ impl ClientState {
         })
     }
 
-    /// Records that the oldest request has been passed to the node.
+    /// Records that the oldest request has been passed to the replica.
     pub(crate) fn mark_dispatched(&mut self, now: Instant) {
         self.decision = None;
         self.keep_alive.replied(now);

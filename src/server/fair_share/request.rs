@@ -1,8 +1,8 @@
 //! Determines what a request costs and which watches it may set.
 //!
-//! Requests are parsed with the node's own decoder rather than by inspecting raw bytes, so that the limits
-//! and the node cannot disagree about an unusual encoding. A request that cannot be decoded sets no watch,
-//! and the node refuses it.
+//! Requests are parsed with the replica's own decoder rather than by inspecting raw bytes, so that the limits
+//! and the replica cannot disagree about an unusual encoding. A request that cannot be decoded sets no watch,
+//! and the replica refuses it.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
@@ -88,7 +88,7 @@ fn new_watches(request: &Request<'_>) -> Option<NewWatches> {
 }
 
 /// Computes the demand of a multi. Each operation counts as if it had been sent separately. A multi sets no
-/// watches, because the node ignores watch flags in it.
+/// watches, because the replica ignores watch flags in it.
 fn of_multi(op: OpCode, record: &[u8], bytes: u64, with_paths: bool) -> RequestDemand {
     let parts = match Request::of_record(op, record) {
         Some(Request::Multi(parts) | Request::MultiRead(parts)) => parts,

@@ -38,7 +38,7 @@ pub(crate) enum Fit {
     No,
 }
 
-/// The current state of a connection's watches, as seen by the node.
+/// The current state of a connection's watches, as seen by the replica.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WatchUsage {
     /// Whether all earlier requests were answered before `registered` was read.
@@ -79,7 +79,7 @@ impl PendingWatches {
         }
     }
 
-    /// Counts a request that will be passed to the node.
+    /// Counts a request that will be passed to the replica.
     pub(crate) fn add(&mut self, new: NewWatches) {
         match new {
             NewWatches::Set { key, .. } if !self.keys.insert(key) => {}

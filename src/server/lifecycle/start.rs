@@ -24,20 +24,20 @@ use tracing::{error, info, warn};
 
 use super::stop::RunningServer;
 use crate::config::Settings;
-use crate::driver::{
+use crate::disk_worker::{
     self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, RecoveredMember,
     SnapshotPolicy,
 };
 use crate::error::ExitCode;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS};
+use crate::member::{LastCopyWarning, MemberConfig};
 use crate::metrics::{Metrics, Provider};
 use crate::net::election::Inquiries;
 use crate::os::disk::RealDisk;
 use crate::os::rlimit::PortClass;
 use crate::os::runtime::build_with_blocking_thread;
 use crate::os::{clock, entropy};
-use crate::replica::member::{LastCopyWarning, MemberConfig};
-use crate::replica::{DigestDifference, Node, ReplicaConfig};
+use crate::replica::{DigestDifference, Replica, ReplicaConfig};
 use crate::server::admin;
 use crate::server::admin::context::AdminContext;
 use crate::server::admin::rescue;
@@ -341,11 +341,16 @@ impl Starting {
             };
             let disk = RealDisk::new();
             let found = match member {
-                true => {
-                    driver::start_member_with_progress(&disk, &dirs, &rules, tree, window, &mut on_progress)
-                        .map(|files| RecoveredData::Member(Box::new(files)))
-                }
-                false => driver::start_with_progress(&disk, &dirs, &rules, tree, &mut on_progress)
+                true => disk_worker::start_member_with_progress(
+                    &disk,
+                    &dirs,
+                    &rules,
+                    tree,
+                    window,
+                    &mut on_progress,
+                )
+                .map(|files| RecoveredData::Member(Box::new(files))),
+                false => disk_worker::start_with_progress(&disk, &dirs, &rules, tree, &mut on_progress)
                     .map(|start| RecoveredData::Standalone(Box::new(start))),
             };
             let ended = clock::mono();
@@ -391,9 +396,9 @@ impl Starting {
     fn serve_standalone(self, start: LoadedDatabase<RealDisk>) -> Result<RunningServer, ServerFailure> {
         self.report_partial_log(&start);
         let settings = &self.settings;
-        let replica = self.replica.clone();
+        let config = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());
-        let rules = MemberWorkerConfig { tree: replica.tree, window: 0, snapshot_size_factor: None };
+        let rules = MemberWorkerConfig { tree: config.tree, window: 0, snapshot_size_factor: None };
         if start.last.epoch() > 0 && !start.lineage.lineage().has_standalone_tail() {
             warn!(
                 "this standalone server uses the data of an ensemble member; if that ensemble still exists, stop \
@@ -406,16 +411,16 @@ impl Starting {
         }
         let worker = MemberWorker::standalone(start.storage, &start.lineage, start.durable, policy, rules);
         let handles = create_handles(worker, &self)?;
-        let node = Node::new(replica, start.recovered, clock::now(), self.observer());
+        let replica = Replica::new(config, start.recovered, clock::now(), self.observer());
         let restorer = Restorer {
-            shared: node.shared(),
+            shared: replica.shared(),
             disk: Arc::clone(&handles.disk),
             core: Arc::clone(&handles.executor.inbox),
             dirs: self.dirs.clone(),
             rules: StorageRules::of(&settings.storage),
             branch: handles.branch.clone(),
         };
-        let machine = Standalone::new(node, Arc::clone(&self.state));
+        let machine = Standalone::new(replica, Arc::clone(&self.state));
         // On a standalone server, connection threads do not run the core loop. The loop may write the log
         // itself there, but only on the core thread, because connection threads must not block on the disk.
         let running = self.spawn_threads(machine, handles, Some(restorer), None, None)?;
@@ -468,7 +473,7 @@ impl Starting {
         let snapshots = Arc::new(Queue::default());
         let ending = Arc::new(AtomicBool::new(false));
         let waiting = Arc::new(SnapshotWaiters::default());
-        let shared = machine.node().shared();
+        let shared = machine.replica().shared();
         let disk_thread = DiskThread {
             disk: Arc::clone(&disk),
             core: Arc::clone(&executor) as Arc<dyn Submit>,
@@ -532,7 +537,7 @@ impl Starting {
         })
     }
 
-    /// Creates the observer that turns the node's events into metrics, audit records and log lines.
+    /// Creates the observer that turns the replica's events into metrics, audit records and log lines.
     fn observer(&self) -> Arc<Observer> {
         let ended_sessions = Arc::clone(&self.ended_sessions);
         Arc::new(Observer::new(

@@ -117,9 +117,9 @@ pub(crate) struct CoreLoop<M, D: Disk> {
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
     pub(crate) fn new(core: Core<M, D>) -> CoreLoop<M, D> {
-        core.machine.node().shared().track_election_room(core.disk.election_room());
-        core.machine.node().shared().track_room_to_lead(core.disk.room_to_lead());
-        let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.node().last_proposed());
+        core.machine.replica().shared().track_election_room(core.disk.election_room());
+        core.machine.replica().shared().track_room_to_lead(core.disk.room_to_lead());
+        let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.replica().last_proposed());
         let mut first = CoreLoop {
             core,
             timing,
@@ -358,12 +358,12 @@ impl<M: StateMachine, D: Disk> EventLoop for CoreLoop<M, D> {
             machine.handle_timeout(now);
             self.timing.end(Step::CoreTimeouts);
         }
-        let proposed = machine.node().last_proposed();
+        let proposed = machine.replica().last_proposed();
         let assigns = machine.assigns_zxids();
         self.timing.record_batch(messages, now.mono, proposed, assigns);
         self.flush_outputs(caller);
         self.poll_restore(now);
-        let behind = !self.backlog.is_empty() || self.core.machine.node().is_behind();
+        let behind = !self.backlog.is_empty() || self.core.machine.replica().is_behind();
         self.core.behind.store(behind, Ordering::Relaxed);
     }
 

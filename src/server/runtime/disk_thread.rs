@@ -27,7 +27,7 @@ use super::snapshot_service::RestoreError;
 use super::snapshots::LogService;
 use crate::config::settings;
 use crate::disk::Disk;
-use crate::driver::{MemberWorker, StagedSnapshot};
+use crate::disk_worker::{MemberWorker, StagedSnapshot};
 use crate::limits::LOG_BATCH_BYTES;
 use crate::metrics::Metrics;
 use crate::os::clock;

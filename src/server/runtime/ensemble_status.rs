@@ -19,8 +19,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
+use crate::member::{Abstention, MemberStatus, RoleChange, TransferError};
 use crate::os::clock;
-use crate::replica::member::{Abstention, MemberStatus, RoleChange, TransferError};
 use crate::types::{Instant, ServerId, ServerRole, Zxid};
 use crate::zab::sites::PromotionReport;
 

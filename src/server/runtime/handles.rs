@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::core_loop::CoreLoop;
 use super::disk_thread::DiskService;
 use super::executor::CallerRunsExecutor;
-use crate::driver::HistoryLock;
+use crate::disk_worker::HistoryLock;
 use crate::os::disk::RealDisk;
 use crate::storage::LogReader;
 

@@ -85,7 +85,7 @@ impl MessageLanes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::member::MemberInput;
+    use crate::member::MemberInput;
 
     #[test]
     fn lanes_keep_their_order_and_do_not_wait_for_each_other() {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::snapshot_service::PendingRestore;
+use crate::member::MemberInput;
 use crate::net::LargeGuard;
 use crate::net::quorum::InboxPermit;
-use crate::peer::Packet;
-use crate::replica::member::MemberInput;
+use crate::peer_proto::Packet;
 use crate::replica::{Conn, DiskDone, Input};
 use crate::types::LinkId;
 

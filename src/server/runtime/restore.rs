@@ -30,7 +30,7 @@ use super::snapshot_service::{
 };
 use super::{CoreMessage, Queue};
 use crate::config::settings::Compression;
-use crate::driver::{HistoryLock, StagedSnapshot};
+use crate::disk_worker::{HistoryLock, StagedSnapshot};
 use crate::limits::SNAPSHOT_STEP;
 use crate::lineage::IGNORED_DIGEST;
 use crate::os::clock;

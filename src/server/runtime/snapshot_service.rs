@@ -9,9 +9,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tracing::info;
 
-use crate::driver::HistoryLock;
+use crate::disk_worker::HistoryLock;
 use crate::os::clock;
-use crate::replica::{Node, RebuildError, RecoveredDatabase};
+use crate::replica::{RebuildError, RecoveredDatabase, Replica};
 use crate::storage::StorageError;
 use crate::types::{Instant, Now, Zxid};
 
@@ -143,7 +143,7 @@ pub(crate) struct PendingRestore {
     pub(super) zxid: Zxid,
     /// Replaces the files on disk with the snapshot, and returns the restored database.
     pub(super) install: Box<dyn FnOnce() -> Result<Box<RecoveredDatabase>, RestoreError> + Send>,
-    /// Notified once the node serves the restored state.
+    /// Notified once the replica serves the restored state.
     pub(super) branch: HistoryLock,
     /// When the request was sent to the core loop.
     pub(super) requested_at: Instant,
@@ -181,12 +181,12 @@ impl PendingRestore {
         RestoreOutcome::Refused
     }
 
-    /// Installs the snapshot and replaces the state of `node`, which must have no request in flight.
-    pub(crate) fn execute(self, node: &mut Node, now: Now) -> RestoreOutcome {
+    /// Installs the snapshot and replaces the state of `replica`, which must have no request in flight.
+    pub(crate) fn execute(self, replica: &mut Replica, now: Now) -> RestoreOutcome {
         let zxid = self.zxid;
         // The zxid was chosen while the server was still accepting writes, and those writes may have reached
         // that zxid by now.
-        if zxid <= node.last_proposed() {
+        if zxid <= replica.last_proposed() {
             return self.refuse(RestoreError::ZxidReached);
         }
         let recovered = match (self.install)() {
@@ -197,7 +197,7 @@ impl PendingRestore {
                 return outcome;
             }
         };
-        node.restore_database(recovered, now);
+        replica.restore_database(recovered, now);
         self.branch.mark_tree_replaced();
         info!(%zxid, "the database was restored from a snapshot");
         let _ = self.done.send(Ok(zxid));

@@ -17,7 +17,7 @@ use tracing::{debug, error, info, warn};
 use super::queue::{Queue, TakeOutcome};
 use super::snapshot_service::{SnapshotCause, SnapshotError, SnapshotWaiters, WrittenSnapshot};
 use crate::disk::{Disk, DiskFile as _};
-use crate::driver::{HistoryLock, SnapshotJob};
+use crate::disk_worker::{HistoryLock, SnapshotJob};
 use crate::limits::SNAPSHOT_STEP;
 use crate::metrics::Metrics;
 use crate::os::{clock, entropy};

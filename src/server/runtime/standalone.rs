@@ -13,28 +13,28 @@ use std::sync::Arc;
 use super::snapshot_service::{PendingRestore, RestoreOutcome};
 use super::state::ServerState;
 use super::state_machine::StateMachine;
-use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request, StorageState};
+use crate::replica::{Conn, DiskDone, DiskOp, Input, Replica, Request, StorageState};
 use crate::server::failure::ConfigNotSaved;
 use crate::types::{Instant, Now};
 use crate::zab::Proposal;
 
 /// The state machine of a standalone server.
 pub(crate) struct Standalone {
-    node: Node,
+    replica: Replica,
     server: Arc<ServerState>,
     appends: Vec<Proposal>,
     failed: bool,
 }
 
 impl Standalone {
-    /// Wraps a node that holds the recovered database.
-    pub(crate) fn new(node: Node, server: Arc<ServerState>) -> Standalone {
-        Standalone { node, server, appends: Vec::new(), failed: false }
+    /// Wraps a replica that holds the recovered database.
+    pub(crate) fn new(replica: Replica, server: Arc<ServerState>) -> Standalone {
+        Standalone { replica, server, appends: Vec::new(), failed: false }
     }
 
     fn set_storage_state(&mut self, state: StorageState) {
         self.failed |= state == StorageState::Failed;
-        self.node.handle_storage(state);
+        self.replica.handle_storage(state);
     }
 }
 
@@ -50,14 +50,14 @@ impl StateMachine for Standalone {
 
     #[inline]
     fn handle_client(&mut self, input: Input, now: Now) {
-        self.node.handle(input, now);
+        self.replica.handle(input, now);
     }
 
     fn handle_disk(&mut self, done: DiskDone, now: Now) {
         match done {
             DiskDone::Logged { durable, state, .. } => {
                 if let Some(durable) = &durable {
-                    self.node.handle_durable(durable, now);
+                    self.replica.handle_durable(durable, now);
                 }
                 self.set_storage_state(state);
             }
@@ -69,9 +69,9 @@ impl StateMachine for Standalone {
     fn handle_timeout(&mut self, now: Now) {
         if self.server.is_suspended() {
             // Clients cannot keep their sessions alive now, so complete pending work without expiring any.
-            self.node.drain_requests(now);
+            self.replica.drain_requests(now);
         } else {
-            self.node.handle_timeout(now);
+            self.replica.handle_timeout(now);
         }
     }
 
@@ -79,24 +79,26 @@ impl StateMachine for Standalone {
         match self.failed || self.server.is_suspended() {
             // Work in progress must complete even while service is suspended, because a restore may be
             // waiting for it.
-            true if (self.node.is_behind() || self.node.is_admitting()) && !self.failed => Instant::default(),
+            true if (self.replica.is_behind() || self.replica.is_admitting()) && !self.failed => {
+                Instant::default()
+            }
             true => Instant(u64::MAX),
-            false => self.node.poll_timeout(),
+            false => self.replica.poll_timeout(),
         }
     }
 
     fn take_disk_ops(&mut self, into: &mut Vec<DiskOp>) -> Result<(), ConfigNotSaved> {
-        self.node.take_appends(&mut self.appends);
+        self.replica.take_appends(&mut self.appends);
         into.extend(self.appends.drain(..).map(DiskOp::Append));
         Ok(())
     }
 
     fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>) {
-        self.node.take_dirty_conns(into);
+        self.replica.take_dirty_conns(into);
     }
 
-    fn node(&self) -> &Node {
-        &self.node
+    fn replica(&self) -> &Replica {
+        &self.replica
     }
 
     fn assigns_zxids(&self) -> bool {
@@ -104,14 +106,14 @@ impl StateMachine for Standalone {
     }
 
     fn in_process(&self) -> usize {
-        self.node.in_process()
+        self.replica.in_process()
     }
 
     fn abandon(&mut self, request: Request) {
-        self.node.abandon(request);
+        self.replica.abandon(request);
     }
 
     fn restore(&mut self, restoring: PendingRestore, now: Now) -> RestoreOutcome {
-        restoring.execute(&mut self.node, now)
+        restoring.execute(&mut self.replica, now)
     }
 }

@@ -144,7 +144,7 @@ impl ServerState {
     /// Returns the handles to the core if frames from `conn` can currently be processed.
     ///
     /// Unlike [`ServerState::serving`], this does not require a role if the connection has a session. During
-    /// an election the node has either kept such a connection open on purpose or closed it already.
+    /// an election the replica has either kept such a connection open on purpose or closed it already.
     #[inline]
     pub(crate) fn serving_for(&self, conn: &Conn) -> Option<&Serving> {
         let is_available = !self.is_suspended() && !self.restoring.load(Ordering::Acquire);

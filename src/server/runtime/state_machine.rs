@@ -11,9 +11,9 @@ use std::vec::IntoIter;
 
 use super::lanes::TimeSlice;
 use super::snapshot_service::{PendingRestore, RestoreError, RestoreOutcome};
-use crate::peer::Packet;
-use crate::replica::member::MemberInput;
-use crate::replica::{Conn, DiskDone, DiskOp, Input, Node, Request};
+use crate::member::MemberInput;
+use crate::peer_proto::Packet;
+use crate::replica::{Conn, DiskDone, DiskOp, Input, Replica, Request};
 use crate::server::failure::ConfigNotSaved;
 use crate::types::{Instant, LinkId, Now};
 
@@ -66,8 +66,8 @@ pub(crate) trait StateMachine: Send {
     /// Appends each connection that has new replies to `into`, once.
     fn take_dirty_conns(&mut self, into: &mut Vec<Arc<Conn>>);
 
-    /// Returns the node, which holds the replicated state.
-    fn node(&self) -> &Node;
+    /// Returns the replica, which holds the replicated state.
+    fn replica(&self) -> &Replica;
 
     /// Returns whether this server assigns zxids, as a leader or a standalone server does.
     fn assigns_zxids(&self) -> bool;

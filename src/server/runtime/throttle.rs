@@ -1,11 +1,11 @@
-//! Limits the number of requests that the node processes at once, like ZooKeeper's `RequestThrottler`.
+//! Limits the number of requests that the replica processes at once, like ZooKeeper's `RequestThrottler`.
 //! Disabled unless configured.
 //!
 //! # Invariants
 //!
 //! * Input waits in a single FIFO queue, so a request never overtakes an earlier one from the same
 //!   connection.
-//! * A request that has waited too long is still passed to the node, which answers it with `THROTTLEDOP` in
+//! * A request that has waited too long is still passed to the replica, which answers it with `THROTTLEDOP` in
 //!   its proper order.
 
 use std::collections::VecDeque;
@@ -18,7 +18,7 @@ use crate::metrics::{Metrics, RunLengthRecorder};
 use crate::replica::{ConnPhase, Input, Request};
 use crate::types::{Instant, Now};
 
-/// Passes requests to the node, or queues them while it has too many in process.
+/// Passes requests to the replica, or queues them while it has too many in process.
 pub(crate) struct RequestThrottle {
     settings: settings::ThrottleSettings,
     metrics: Arc<Metrics>,
@@ -37,41 +37,41 @@ impl RequestThrottle {
         }
     }
 
-    /// Passes `input` to the node, or queues it if the limit is reached.
+    /// Passes `input` to the replica, or queues it if the limit is reached.
     #[inline]
-    pub(crate) fn offer(&mut self, node: &mut impl StateMachine, input: Input, now: Now) {
+    pub(crate) fn offer(&mut self, replica: &mut impl StateMachine, input: Input, now: Now) {
         if self.settings.request_throttle_max_requests.is_none() {
-            self.admit(node, input, now);
+            self.admit(replica, input, now);
             return;
         }
         self.waiting.push_back(input);
-        self.advance(node, now);
+        self.advance(replica, now);
         if !self.waiting.is_empty() {
             self.metrics.request_throttle_wait_count.inc();
         }
     }
 
-    /// Passes queued input to the node until the limit is reached. Stale requests are dropped if the settings
+    /// Passes queued input to the replica until the limit is reached. Stale requests are dropped if the settings
     /// say so.
-    pub(crate) fn advance(&mut self, node: &mut impl StateMachine, now: Now) {
+    pub(crate) fn advance(&mut self, replica: &mut impl StateMachine, now: Now) {
         self.waits.finish(&self.metrics.request_throttle_queue_time_ms);
         let Some(max) = self.settings.request_throttle_max_requests else { return };
         while let Some(next) = self.waiting.front() {
             let stale = matches!(next, Input::Request(request) if self.is_stale(request, now.mono));
             let drops = stale && self.settings.request_throttle_drop_stale;
-            if !drops && node.in_process() >= max as usize {
+            if !drops && replica.in_process() >= max as usize {
                 return;
             }
             match self.waiting.pop_front() {
                 Some(Input::Request(request)) if drops => {
                     self.metrics.stale_requests_dropped.inc();
-                    node.abandon(request);
+                    replica.abandon(request);
                 }
                 Some(input) => {
                     if stale {
                         self.metrics.stale_requests.inc();
                     }
-                    self.admit(node, input, now);
+                    self.admit(replica, input, now);
                 }
                 None => return,
             }
@@ -95,7 +95,7 @@ impl RequestThrottle {
     }
 
     #[inline]
-    fn admit(&mut self, node: &mut impl StateMachine, mut input: Input, now: Now) {
+    fn admit(&mut self, replica: &mut impl StateMachine, mut input: Input, now: Now) {
         if let Input::Request(request) = &mut input {
             let waited = now.mono.since(request.received());
             let millis = i64::try_from(waited.as_millis()).unwrap_or(i64::MAX);
@@ -107,6 +107,6 @@ impl RequestThrottle {
                 self.metrics.throttled_ops.inc();
             }
         }
-        node.handle_client(input, now);
+        replica.handle_client(input, now);
     }
 }

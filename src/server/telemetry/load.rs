@@ -48,7 +48,7 @@ pub(crate) fn load_report(monitor: &ServerMonitor) -> LoadReport {
 }
 
 fn add_connections(monitor: &ServerMonitor, shared: &Shared, report: &mut LoadReport) {
-    // Unlike the node's table of connections, the registries are not locked to deliver watch events.
+    // Unlike the replica's table of connections, the registries are not locked to deliver watch events.
     let entries = monitor.state().listeners().registries().map(|registry| registry.all());
     let budget = monitor.admission().output_budget();
     for batch in entries.iter().flat_map(|entries| entries.chunks(TOP_LOOKUPS_AT_ONCE)) {
@@ -99,7 +99,7 @@ enum ReportState {
 /// Answers requests for the report on the client port. A read cannot wait, so the first request only starts
 /// the work, and the client asks again.
 pub(crate) struct LoadReporter {
-    /// Weak, because the roles refer to the node, whose observer owns this reporter.
+    /// Weak, because the roles refer to the replica, whose observer owns this reporter.
     roles: Weak<AdminRoles>,
     state: Mutex<ReportState>,
     requested: Notify,

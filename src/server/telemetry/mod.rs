@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`observer`] | turns the node's events into metrics, audit records and log lines |
+//! | [`observer`] | turns the replica's events into metrics, audit records and log lines |
 //! | [`request_metrics`] | request latencies, queue sizes and slow operations |
 //! | [`traffic`], [`load`] | the load that each client and subtree causes |
 //! | [`monitor`] | the view of the running server from which reports are produced |

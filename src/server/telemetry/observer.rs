@@ -1,4 +1,4 @@
-//! Turns the node's events into metrics, audit records and log lines.
+//! Turns the replica's events into metrics, audit records and log lines.
 //!
 //! # Invariants
 //!

@@ -34,7 +34,7 @@ pub(crate) fn record_age(summary: &Summary, age_ms: i64, times: usize) {
     }
 }
 
-/// Updates the request metrics from the node's events.
+/// Updates the request metrics from the replica's events.
 pub(crate) struct RequestMetrics {
     metrics: Arc<Metrics>,
     /// Whether this server is an ensemble member. A standalone ZooKeeper has no commit stage and records no

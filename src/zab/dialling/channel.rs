@@ -17,7 +17,7 @@
 //!   without this member's vote.
 //! * Only the newest notification is sent. A notification that is replaced while it is queued is dropped.
 
-use crate::peer::PeerState;
+use crate::peer_proto::PeerState;
 use crate::types::{Instant, Rule, ServerId, mutant};
 use bytes::Bytes;
 use std::time::Duration;

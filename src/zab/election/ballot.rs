@@ -4,7 +4,7 @@
 //! `Vote.equals`.
 
 use super::Vote;
-use crate::peer::{Notification, PeerState};
+use crate::peer_proto::{Notification, PeerState};
 use crate::types::{ServerId, Zxid, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 

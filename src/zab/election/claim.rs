@@ -7,7 +7,7 @@
 //! `db.autocreate=false` also sends zxid -1 with epoch 0.
 
 use super::ballot::Candidate;
-use crate::peer::Notification;
+use crate::peer_proto::Notification;
 use crate::types::{ServerId, Zxid};
 use crate::zab::{DurableState, Vote};
 

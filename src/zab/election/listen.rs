@@ -14,7 +14,7 @@ use super::claim::ABSTAINS;
 use super::{Election, ElectionOutput, ElectionState};
 use crate::config::quorum::Ensemble;
 use crate::limits::ELECTION_NON_VOTERS_REMEMBERED;
-use crate::peer::{Notification, PeerState};
+use crate::peer_proto::{Notification, PeerState};
 use crate::types::{Instant, ServerId, mutant};
 use crate::zab::Vote;
 

@@ -14,7 +14,7 @@
 use super::ballot::{Candidate, ReceivedVote, VoteSet};
 use super::claim::ABSTAINS;
 use super::{Election, ElectionClaim, ElectionOutput, ElectionState};
-use crate::peer::{Notification, PeerState};
+use crate::peer_proto::{Notification, PeerState};
 use crate::types::{Instant, ServerId, Zxid, invariant, mutant};
 use crate::zab::DurableState;
 use std::collections::BTreeMap;

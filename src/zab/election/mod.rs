@@ -31,7 +31,7 @@ pub(crate) use claim::ElectionClaim;
 use super::quorum::Quorums;
 use super::types::{DurableState, Vote};
 use crate::config::quorum::Ensemble;
-use crate::peer::{Notification, PeerState};
+use crate::peer_proto::{Notification, PeerState};
 use crate::types::{Instant, ServerId};
 use ballot::Candidate;
 use look::ElectionRound;

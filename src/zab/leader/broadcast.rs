@@ -13,8 +13,8 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage, Outstanding};
-use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, ForwardedRequest, Packet, PacketKind, Pong, SILENCE_REPORT, Touch};
+use crate::peer_proto::payload::encode_designated;
+use crate::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind, Pong, SILENCE_REPORT, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
 use crate::zab::learner::{MOVED_MARK, MOVED_OP};
@@ -189,7 +189,7 @@ impl Leader {
         // If flow control is delaying the oldest proposal, a timer has to trigger the next attempt.
         self.flow.held_until = self.outstanding.front().and_then(|head| self.held_until(head));
         let end = self.window.end();
-        // The local node is notified once for the whole batch.
+        // The local replica is notified once for the whole batch.
         if end > before {
             self.out.push_back(LeaderOutput::Commit(end));
         }

@@ -22,7 +22,7 @@ use super::peers::{Feed, NewLeaderState, PeerStage as At};
 use super::reasons::HangupReason;
 use super::{Leader, LeaderOutput, ToLearner};
 use crate::limits::{FLOW_CONTROL_BYTES, LARGE_REQUEST, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES};
-use crate::peer::{Packet, PacketKind};
+use crate::peer_proto::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, mutant};
 
 /// Limits on how far a learner may lag.

@@ -16,7 +16,7 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{HandOverFailure, HandOverRefusal, StepDownReason, SuccessorFault};
 use super::{Leader, LeaderOutput, LeaderStage, ToLearner};
-use crate::peer::{Packet, PacketKind, PingRound};
+use crate::peer_proto::{Packet, PacketKind, PingRound};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{Instant, LinkId, Rule, ServerId, Zxid, mutant};
 

@@ -9,7 +9,7 @@
 use super::reasons::{HandOverFailure, HangupReason, StepDownReason};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{ForwardedRequest, Packet, Touch};
+use crate::peer_proto::{ForwardedRequest, Packet, Touch};
 use crate::types::{Id, LinkId, ServerId, Zxid};
 use crate::zab::types::LogView;
 

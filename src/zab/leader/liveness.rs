@@ -5,7 +5,7 @@
 
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::{Leader, LeaderStage};
-use crate::peer::{LeaderReport, PingRound};
+use crate::peer_proto::{LeaderReport, PingRound};
 use crate::types::{Instant, ServerId, Zxid, mutant};
 use crate::zab::silence::peer_limit;
 use std::collections::{BTreeMap, BTreeSet};

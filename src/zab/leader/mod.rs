@@ -59,7 +59,7 @@ use super::responses::Responses;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind, Revalidation};
+use crate::peer_proto::{Packet, PacketKind, Revalidation};
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant};
 use flow_control::FlowControl;
 use handover::HandOver;

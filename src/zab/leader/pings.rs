@@ -3,7 +3,7 @@
 use super::peers::{LearnerPeer, PeerStage as At};
 use super::rounds::ConfirmedRound;
 use super::{Leader, LeaderStage};
-use crate::peer::{Ping, PingRound, Pong};
+use crate::peer_proto::{Ping, PingRound, Pong};
 use crate::types::capacity::DataCapacity;
 use crate::types::{Instant, LinkId, ServerId, Zxid};
 

@@ -1,6 +1,6 @@
 //! The reasons for which a leader disconnects a learner, steps down, or cannot hand the leadership over.
 
-use crate::peer::{BadPacket, PacketKind};
+use crate::peer_proto::{BadPacket, PacketKind};
 use crate::types::{ServerId, Zxid};
 
 /// Why the leader closes a learner's connection.

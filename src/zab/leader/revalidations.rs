@@ -7,7 +7,7 @@
 //!
 //! * The replies for one session on one link keep their order, because the learner matches them by it.
 
-use crate::peer::{PingRound, Revalidation, SessionMove};
+use crate::peer_proto::{PingRound, Revalidation, SessionMove};
 use crate::types::{LinkId, SessionId, Zxid};
 use crate::zab::answers::PingAnswers;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +71,7 @@ impl Revalidations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::Pong;
+    use crate::peer_proto::Pong;
 
     const LINK: LinkId = LinkId(2);
     const MOVE: SessionMove = SessionMove { zxid: Zxid(9), last_write: Zxid(5) };

@@ -7,7 +7,7 @@
 //! Rounds begin at regular intervals, and on request. `zab/answers.rs` explains how learners are informed of
 //! the result.
 
-use crate::peer::PingRound;
+use crate::peer_proto::PingRound;
 use crate::types::Instant;
 use std::collections::VecDeque;
 

@@ -23,7 +23,7 @@ use super::peers::{Feed, LearnerPeer, NewLeaderState, PeerStage as At, StreamSou
 use super::reasons::{HangupReason, LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage};
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind};
+use crate::peer_proto::{Packet, PacketKind};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
 use crate::zab::choice::{SyncMode, choose, choose_by_log, prefer_truncation, sync_stream};
 use crate::zab::quorum::Quorums;

@@ -15,7 +15,7 @@
 //! for it.
 
 use super::{Leader, LeaderOutput};
-use crate::peer::{Packet, PacketKind, PingRound};
+use crate::peer_proto::{Packet, PacketKind, PingRound};
 use crate::types::{Instant, LinkId, Zxid, invariant, mutant};
 
 /// Where the client that sent a `sync` is connected.

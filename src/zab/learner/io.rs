@@ -8,7 +8,7 @@
 use super::reasons::{LeaveReason, RelayHangupReason};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{Packet, Revalidation};
+use crate::peer_proto::{Packet, Revalidation};
 use crate::types::{LinkId, ServerId, Zxid};
 use crate::zab::leader::ToLearner;
 use crate::zab::types::{LogView, Proposal};

@@ -49,7 +49,7 @@ pub(crate) use relay::RelayConfig;
 use super::types::{DurableState, Proposal};
 use super::window::CommitWindow;
 use crate::config::quorum::Ensemble;
-use crate::peer::{ForwardedRequest, Packet, PacketKind, SessionMove, Touch};
+use crate::peer_proto::{ForwardedRequest, Packet, PacketKind, SessionMove, Touch};
 use crate::types::{Id, Instant, ServerId, Zxid};
 use pings::Pings;
 use relay::Relay;

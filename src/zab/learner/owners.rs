@@ -8,7 +8,7 @@
 //! The relay cannot drop the write, because its sender waits for one transaction per request. It marks the
 //! packet instead, and the leader refuses the write. A ZooKeeper leader ignores the mark.
 
-use crate::peer::ForwardedRequest;
+use crate::peer_proto::ForwardedRequest;
 use crate::txn::kind;
 use crate::types::{ServerId, SessionId, Zxid, mutant};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 pub(super) const UNMARKED: Zxid = Zxid(-1);
 /// The zxid field of a REQUEST packet whose client has moved.
 pub(crate) const MOVED_MARK: Zxid = Zxid(-2);
-/// The op code with which the leader passes a marked request to its node. No client can send it.
+/// The op code with which the leader passes a marked request to its replica. No client can send it.
 pub(crate) const MOVED_OP: i32 = kind::ERROR;
 
 /// For each live session that was resumed through this relay, the member that asked last.

@@ -4,7 +4,7 @@ use super::relay_tests::{A, rig};
 use super::tests::{Rig, z};
 use super::*;
 use crate::limits::TOUCHES_PER_STEP;
-use crate::peer::{Ping, PingRound, Pong};
+use crate::peer_proto::{Ping, PingRound, Pong};
 use crate::types::SessionId;
 use crate::zab::leader::ToLearner;
 
@@ -101,7 +101,7 @@ fn the_room_is_reported_only_to_a_leader_that_asks() {
     rig.ping(1, None);
     for (asks_for_room, pong) in [(false, "> Ping 0x4000000000000002"), (true, "> Ping 0x4004000000000002")] {
         let ping = Ping { round: PingRound(2), interval: INTERVAL, vouched: None };
-        let report = crate::peer::LeaderReport { asks_for_room, ..Default::default() };
+        let report = crate::peer_proto::LeaderReport { asks_for_room, ..Default::default() };
         rig.learner.handle(LearnerInput::Packet(report.append_to(ping)), rig.now);
         assert_eq!(rig.out(), [pong]);
     }

@@ -4,7 +4,7 @@
 
 use super::{Learner, LearnerOutput};
 use crate::limits::{PENDING_ANSWERS, TOUCHES_PER_STEP};
-use crate::peer::{KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, Touch};
+use crate::peer_proto::{KEEP_ALIVE, LeaderReport, Packet, PacketKind, Ping, PingRound, Pong, Touch};
 use crate::types::capacity::DataCapacity;
 use crate::types::room::Room;
 use crate::types::{Instant, ServerId, Zxid};

@@ -1,6 +1,6 @@
 //! The reasons for which a learner leaves its leader, or a relay disconnects an observer.
 
-use crate::peer::{BadPacket, PacketKind};
+use crate::peer_proto::{BadPacket, PacketKind};
 use crate::types::{ServerId, Zxid};
 
 /// Why a learner disconnects from its leader.

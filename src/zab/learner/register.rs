@@ -9,8 +9,8 @@
 
 use super::reasons::{LeaderViolation, LeaveReason};
 use super::{Learner, LearnerOutput, LearnerStage};
-use crate::peer::payload::encode_number;
-use crate::peer::{LearnerInfo, Packet, PacketKind};
+use crate::peer_proto::payload::encode_number;
+use crate::peer_proto::{LearnerInfo, Packet, PacketKind};
 use crate::types::{Instant, Zxid, invariant, mutant};
 
 impl Learner {

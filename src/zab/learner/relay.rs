@@ -18,8 +18,8 @@ use super::owners::{MOVED_MARK, SessionOwners};
 use super::reasons::{ObserverViolation, RelayHangupReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::limits::LEADER_LINKS;
-use crate::peer::payload::{PROTOCOL, encode_number};
-use crate::peer::{
+use crate::peer_proto::payload::{PROTOCOL, encode_number};
+use crate::peer_proto::{
     Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Ping, PingRound, Pong, Revalidation, Touch,
 };
 use crate::types::{Instant, LinkId, ServerId, SessionId, Zxid, mutant};

@@ -4,8 +4,8 @@
 use super::tests::{Rig, entry, z};
 use super::*;
 use crate::config::quorum::Ensemble;
-use crate::peer::payload::{decode_designated, encode_designated, encode_number};
-use crate::peer::{Activation, LearnerInfo, Revalidation};
+use crate::peer_proto::payload::{decode_designated, encode_designated, encode_number};
+use crate::peer_proto::{Activation, LearnerInfo, Revalidation};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::{LinkId, SessionId};
 use crate::zab::leader::ToLearner;

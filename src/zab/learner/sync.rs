@@ -15,7 +15,7 @@ use super::reasons::{LeaderViolation, LeaveReason};
 use super::{Learner, LearnerOutput, LearnerStage};
 use crate::config::quorum::Ensemble;
 use crate::disk::Durable;
-use crate::peer::{Packet, PacketKind, PingRound};
+use crate::peer_proto::{Packet, PacketKind, PingRound};
 use crate::types::{Instant, Zxid, invariant, mutant};
 use crate::zab::types::Proposal;
 use crate::zab::window::CommitWindow;

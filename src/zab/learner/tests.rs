@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::disk::{Durable, Synced};
-use crate::peer::Revalidation;
-use crate::peer::payload::{PROTOCOL, encode_number};
+use crate::peer_proto::Revalidation;
+use crate::peer_proto::payload::{PROTOCOL, encode_number};
 use crate::txn::{Record, Txn, TxnHeader, kind};
 use crate::types::SessionId;
 use crate::zab::leader::ToLearner;

@@ -5,7 +5,7 @@
 //! supports only a history that is at least as recent as its own, so no committed transaction is at risk.
 
 use super::{INQUIRY_STRIKES, PreVote, Viewpoint};
-use crate::peer::{HistoryPosition, Stance, Trust};
+use crate::peer_proto::{HistoryPosition, Stance, Trust};
 use crate::types::{Instant, Rule, ServerId, mutant};
 use crate::zab::{ElectionClaim, Vote};
 use std::collections::BTreeSet;

@@ -28,7 +28,7 @@ pub(crate) use verdict::{Fallback, Verdict};
 use super::ElectionClaim;
 use super::quorum::Quorums;
 use super::silence::{STRIKES, SilenceTimer};
-use crate::peer::{Opinion, Probe, Stance, Trust};
+use crate::peer_proto::{Opinion, Probe, Stance, Trust};
 use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::quorum::Ensemble;
-use crate::peer::HistoryPosition;
+use crate::peer_proto::HistoryPosition;
 use crate::types::Zxid;
 use crate::types::mutant::assert_detects;
 use crate::zab::{ElectionClaim, Quorum};

@@ -1,7 +1,7 @@
 //! The conditions under which a leader or a learner gives up a silent role.
 
 use super::{MAX_DOUBLINGS, PreVote, STRIKES, Viewpoint, serves};
-use crate::peer::{Stance, Trust};
+use crate::peer_proto::{Stance, Trust};
 use crate::types::{Instant, Rule, ServerId, mutant};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -11,7 +11,7 @@
 
 use super::{HEARTBEAT_TIMEOUT, Report, Sites};
 use crate::limits::{CONFIRMATION_MS, STANDBY_ANSWER_MS};
-use crate::peer::{Heartbeat, OtherSite};
+use crate::peer_proto::{Heartbeat, OtherSite};
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use std::time::Duration;

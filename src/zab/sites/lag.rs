@@ -8,7 +8,7 @@
 //! * All times are taken from the local monotonic clock.
 //! * Dropping a sample can make the lag look larger, but never smaller.
 
-use crate::peer::ReplicationLag;
+use crate::peer_proto::ReplicationLag;
 use crate::types::{Instant, Zxid};
 use std::collections::VecDeque;
 

@@ -33,7 +33,7 @@ pub use promotion::{Promotion, PromotionReport, PromotionVerdict};
 use super::quorum::{Quorum, server_id};
 use crate::config::quorum::Ensemble;
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_TIMEOUT_MS, STANDBY_ANSWER_WAIT_MS, SWITCH_HEARTBEAT_MS};
-use crate::peer::{Evidence, Heartbeat, HistoryPosition, OtherSite, ReplicationLag, Stamp};
+use crate::peer_proto::{Evidence, Heartbeat, HistoryPosition, OtherSite, ReplicationLag, Stamp};
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, invariant, mutant};
 use lag::LagTracker;
 use promotion::TakeOver;

@@ -16,7 +16,7 @@
 use super::confirmation::CONFIRMATION;
 use super::{HEARTBEAT_TIMEOUT, Sites};
 use crate::limits::{HEARTBEAT_MS, HEARTBEAT_OVERDUE_MS, PROMOTION_WAIT_MS, SWITCH_TIMEOUT_MS, TAKE_OVER_MS};
-use crate::peer::{Heartbeat, HistoryPosition};
+use crate::peer_proto::{Heartbeat, HistoryPosition};
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::Quorum;
 use serde::{Deserialize, Serialize};

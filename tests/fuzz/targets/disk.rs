@@ -268,7 +268,7 @@ pub mod marks {
 pub mod datadir {
     use super::{at, dirs, disk};
     use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::driver::start;
+    use oxkeeper::disk_worker::start;
     use oxkeeper::storage::StorageRules;
     use oxkeeper::storage::log::format;
     use oxkeeper::tree::TreeConfig;

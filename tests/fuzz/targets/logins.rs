@@ -119,7 +119,7 @@ pub mod digest {
 
 /// A packet of the SASL exchange between two servers.
 pub mod authpacket {
-    use oxkeeper::peer::auth_packet::{AuthPacket, Decoded};
+    use oxkeeper::peer_proto::auth_packet::{AuthPacket, Decoded};
 
     pub fn decode(data: &[u8]) -> bool {
         matches!(AuthPacket::decode(data), Ok(Decoded::Packet(..)))

@@ -6,7 +6,7 @@ use crate::recorded_frames::golden::files;
 use oxkeeper::config::settings::Compression;
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::driver::start;
+use oxkeeper::disk_worker::start;
 use oxkeeper::storage::log::format;
 use oxkeeper::storage::log::read::SegmentReader;
 use oxkeeper::storage::names::{log_zxid, logs, snapshots};

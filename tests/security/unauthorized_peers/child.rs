@@ -12,7 +12,7 @@ use oxkeeper::kerberos::quorum::{AuthLearner, LearnerStep, learner_login};
 use oxkeeper::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use oxkeeper::net::peering::{PeerAuth, PeerConnection};
 use oxkeeper::net::quorum::{LinkEvent, Links, LinksConfig, Staging, StagingProvider};
-use oxkeeper::peer::{
+use oxkeeper::peer_proto::{
     ElectionAddress, InitialMessage, InitialProtocol, LearnerInfo, Notification, Packet, PacketKind,
     PeerState,
 };

@@ -1,4 +1,4 @@
-//! A test target that runs a `Node` in this process, with an in-memory disk and no sockets.
+//! A test target that runs a `Replica` in this process, with an in-memory disk and no sockets.
 //!
 //! Requests enter through `accept`, like the frames of a real connection. The tests never call the ACL check
 //! directly, so they also notice a request that bypasses it.
@@ -16,7 +16,7 @@ use oxkeeper::disk::{Disk, Durable};
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::replica::{
-    Accepted, Conn, Input, Node, NoopObserver, RecoveredDatabase, ReplicaConfig, Shared, Wake, accept,
+    Accepted, Conn, Input, NoopObserver, RecoveredDatabase, Replica, ReplicaConfig, Shared, Wake, accept,
 };
 use oxkeeper::tree::Tree;
 use oxkeeper::types::{ConnId, Id, Instant, Now};
@@ -41,9 +41,9 @@ impl ConfigFileReader for ConfigText {
     }
 }
 
-/// A standalone node and its client connections.
+/// A standalone replica and its client connections.
 pub struct InProcess {
-    node: Node,
+    replica: Replica,
     shared: Arc<Shared>,
     access: Arc<AccessControl>,
     disk: MemDisk,
@@ -55,7 +55,7 @@ pub struct InProcess {
 }
 
 impl InProcess {
-    /// Creates a node that is configured according to `rules`.
+    /// Creates a replica that is configured according to `rules`.
     pub fn new(rules: &Rules, sessions: usize) -> InProcess {
         let mut settings = Settings::default();
         settings.tree.extended_types_enabled = true;
@@ -73,13 +73,13 @@ impl InProcess {
         let now = Now { mono: Instant::from_millis(1), wall_ms: 1_700_000_000_000 };
         let recovered = RecoveredDatabase { tree: Tree::new(config.tree), sessions: HashMap::new() };
         let access = config.access.clone();
-        let node = Node::new(config, recovered, now, Arc::new(NoopObserver));
+        let replica = Replica::new(config, recovered, now, Arc::new(NoopObserver));
         let disk = MemDisk::new();
         disk.create_dir_all(Path::new("/d")).expect("a folder in memory");
         let conns = (0..sessions).map(|_| None).collect();
-        let shared = node.shared();
+        let shared = replica.shared();
         InProcess {
-            node,
+            replica,
             shared,
             access,
             disk,
@@ -94,7 +94,7 @@ impl InProcess {
     fn feed(&mut self, conn: &Arc<Conn>, body: &[u8]) {
         match accept(&self.shared, conn, body, self.now.mono, self.now, false) {
             Accepted::Answered => {}
-            Accepted::ToCore(input) => self.node.handle(input, self.now),
+            Accepted::ToCore(input) => self.replica.handle(input, self.now),
             other => panic!("a good client is refused: {other:?}"),
         }
         self.sync();
@@ -102,11 +102,11 @@ impl InProcess {
 
     /// Stands in for the disk thread by reporting all appended transactions as durable.
     fn sync(&mut self) {
-        self.node.take_appends(&mut self.appends);
+        self.replica.take_appends(&mut self.appends);
         if let Some(last) = self.appends.last().map(|a| a.zxid) {
             let evidence = self.disk.sync_dir(Path::new("/d")).expect("a folder in memory");
             self.appends.clear();
-            self.node.handle_durable(&Durable::new(last, &evidence), self.now);
+            self.replica.handle_durable(&Durable::new(last, &evidence), self.now);
         }
     }
 
@@ -168,7 +168,7 @@ impl Target for InProcess {
     fn close(&mut self, who: usize) {
         self.request(who, -11, &[]);
         if let Some(conn) = self.conns[who].take() {
-            self.node.handle(Input::Disconnected { conn }, self.now);
+            self.replica.handle(Input::Disconnected { conn }, self.now);
         }
     }
 

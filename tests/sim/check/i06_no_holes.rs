@@ -4,7 +4,7 @@ use super::{Check, Observation, View};
 use crate::book::{MemberRecord, id};
 use crate::history::{self, z};
 use crate::net::MemberIndex;
-use oxkeeper::peer::PacketKind;
+use oxkeeper::peer_proto::PacketKind;
 use oxkeeper::types::Zxid;
 
 pub struct NoHoles;

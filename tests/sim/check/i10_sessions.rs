@@ -16,7 +16,7 @@ use crate::book::id;
 use crate::heap::{MS, Time};
 use crate::net::MemberIndex;
 use oxkeeper::jute::Reader;
-use oxkeeper::peer::{Packet, PacketKind};
+use oxkeeper::peer_proto::{Packet, PacketKind};
 use oxkeeper::proto::OpCode;
 use oxkeeper::session::EXPIRED_TIMEOUT;
 use oxkeeper::txn::{Txn, decode};

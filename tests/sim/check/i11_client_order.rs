@@ -12,7 +12,7 @@ use crate::book::id;
 use crate::history::z;
 use crate::net::MemberIndex;
 use oxkeeper::error::Code;
-use oxkeeper::peer::{ForwardedRequest, PacketKind};
+use oxkeeper::peer_proto::{ForwardedRequest, PacketKind};
 use oxkeeper::proto::{ReplyHeader, xid};
 use oxkeeper::txn::{Txn, TxnHeader};
 use oxkeeper::types::Zxid;

@@ -12,7 +12,7 @@
 use super::{Check, Observation, View};
 use crate::book::id;
 use oxkeeper::jute::Reader;
-use oxkeeper::peer::{Activation, ForwardedRequest, Packet, PacketKind};
+use oxkeeper::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind};
 use oxkeeper::txn::kind;
 use oxkeeper::types::Zxid;
 use std::collections::{BTreeMap, HashMap, VecDeque};

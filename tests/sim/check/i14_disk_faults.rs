@@ -10,7 +10,7 @@ use super::{Check, Observation, View};
 use crate::book::{id, voters};
 use crate::heap::{SECOND, Time};
 use crate::history::z;
-use oxkeeper::peer::{PacketKind, PeerState};
+use oxkeeper::peer_proto::{PacketKind, PeerState};
 use oxkeeper::types::ServerRole;
 use std::collections::BTreeMap;
 

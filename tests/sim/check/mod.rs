@@ -44,10 +44,10 @@ use crate::leases::Failover;
 use crate::net::{MemberIndex, Net};
 use crate::plan::Shape;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::peer::{Notification, Packet};
+use oxkeeper::member::RoleChange;
+use oxkeeper::peer_proto::{Notification, Packet};
 use oxkeeper::proto::ReplyHeader;
 use oxkeeper::replica::RecoveredDatabase;
-use oxkeeper::replica::member::RoleChange;
 use oxkeeper::tree::Tree;
 use std::collections::BTreeSet;
 

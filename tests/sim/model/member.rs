@@ -6,7 +6,7 @@
 
 use oxkeeper::config::quorum::Ensemble as Configuration;
 use oxkeeper::disk::{Durable, Synced};
-use oxkeeper::peer::{Notification, Packet, PacketKind, PeerState};
+use oxkeeper::peer_proto::{Notification, Packet, PacketKind, PeerState};
 use oxkeeper::types::{Instant, LinkId, ServerId, Zxid};
 use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, ToLearner};
 use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};

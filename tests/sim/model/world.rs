@@ -9,7 +9,7 @@
 
 use super::VIOLATIONS;
 use super::member::{Frame, Member, Output, Role};
-use oxkeeper::peer::Notification;
+use oxkeeper::peer_proto::Notification;
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
 use oxkeeper::types::{LinkId, ServerId, Zxid};
 use oxkeeper::zab::Proposal;

@@ -1,4 +1,4 @@
-//! A smaller simulator for one standalone server. It runs the production node, driver, storage and codecs on
+//! A smaller simulator for one standalone server. It runs the production replica, disk worker, storage and codecs on
 //! virtual time.
 //!
 //! A single seed determines the client requests, when the log is synced, when the process crashes, and what

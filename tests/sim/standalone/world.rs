@@ -1,4 +1,4 @@
-//! One run of the standalone simulator: the clients, the node, its storage and a disk, all driven by one
+//! One run of the standalone simulator: the clients, the replica, its storage and a disk, all driven by one
 //! random generator.
 //!
 //! # Invariants
@@ -13,11 +13,11 @@ use super::history::{History, dump};
 use oxkeeper::config::Settings;
 use oxkeeper::disk::Durable;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, start};
+use oxkeeper::disk_worker::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, start};
 use oxkeeper::jute::Reader;
 use oxkeeper::proto::{ConnectRequest, ConnectResponse, ReplyHeader};
 use oxkeeper::replica::{
-    Accepted, Conn, Event, Input, Node, Observe, ReplicaConfig, SessionEvent, Shared, StorageState, Wake,
+    Accepted, Conn, Event, Input, Observe, Replica, ReplicaConfig, SessionEvent, Shared, StorageState, Wake,
     accept,
 };
 use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
@@ -55,7 +55,7 @@ pub struct Summary {
     pub expired: u64,
     pub full: u64,
     pub simulated_ms: u64,
-    /// A hash of all frames that the node sent to clients.
+    /// A hash of all frames that the replica sent to clients.
     pub trace: u64,
 }
 
@@ -93,12 +93,12 @@ impl Observe for Watcher {
     }
 }
 
-/// The simulated log thread, and the work that is in progress between it and the node.
+/// The simulated log thread, and the work that is in progress between it and the replica.
 struct Log {
     worker: LogWorker<MemDisk>,
     /// A batch that the log thread has taken and not yet written.
     unwritten: Option<Vec<Proposal>>,
-    /// A result that has not been reported to the node yet: the durable zxid, the state of the storage, and
+    /// A result that has not been reported to the replica yet: the durable zxid, the state of the storage, and
     /// whether a snapshot is due.
     completion: Option<(Option<Durable<Zxid>>, StorageState, bool)>,
 }
@@ -111,7 +111,7 @@ pub struct World {
     rules: StorageRules,
     settings: Settings,
     config: ReplicaConfig,
-    node: Node,
+    replica: Replica,
     shared: Arc<Shared>,
     log: Log,
     job: Option<SnapshotJob<MemDisk>>,
@@ -150,11 +150,11 @@ impl World {
         let now = Now { mono: Instant::from_millis(10_000), wall_ms: 1_700_000_000_000 };
         let watcher = Arc::new(Watcher::default());
         let found = start(&disk, &dirs, &rules, config.tree).expect("a fresh disk");
-        let node = Node::new(config.clone(), found.recovered, now, watcher.clone());
+        let replica = Replica::new(config.clone(), found.recovered, now, watcher.clone());
         let policy = SnapshotPolicy::new(&settings.storage, rng.below(u64::MAX));
         let worker = LogWorker::new(found.storage, policy);
         World {
-            shared: node.shared(),
+            shared: replica.shared(),
             history: History::new(config.tree),
             clients: (0..4).map(|_| Client::default()).collect(),
             log: Log { worker, unwritten: None, completion: None },
@@ -172,7 +172,7 @@ impl World {
             rules,
             settings,
             config,
-            node,
+            replica,
             watcher,
             now,
         }
@@ -187,13 +187,13 @@ impl World {
         }
         self.run_liveness_phase();
         self.summary.expired = self.watcher.expired.load(Ordering::Relaxed);
-        self.summary.transactions = self.node.last_proposed().0 as u64;
+        self.summary.transactions = self.replica.last_proposed().0 as u64;
         self.summary.simulated_ms = self.now.mono.millis() - 10_000;
         self.summary.trace = self.hash.finish();
         self.summary
     }
 
-    /// Performs one random action, and then checks the frames that the node has sent.
+    /// Performs one random action, and then checks the frames that the replica has sent.
     fn event(&mut self) {
         match self.rng.below(100) {
             0..=54 => self.client_acts(),
@@ -251,7 +251,7 @@ impl World {
         let now = Now { mono: self.now.mono, wall_ms: self.now.wall_ms };
         match accept(&self.shared, &conn, body, now.mono, now, false) {
             Accepted::Answered => {}
-            Accepted::ToCore(input) => self.node.handle(input, now),
+            Accepted::ToCore(input) => self.replica.handle(input, now),
             Accepted::Close(why) => panic!("a good client is refused: {why}"),
             Accepted::Sasl { .. } => panic!("nobody logs in here"),
             Accepted::FlushAndClose => {}
@@ -261,7 +261,7 @@ impl World {
 
     fn take_appends(&mut self) {
         let from = self.appends.len();
-        self.node.take_appends(&mut self.appends);
+        self.replica.take_appends(&mut self.appends);
         for a in &self.appends[from..] {
             self.history.appended(a.zxid, &a.bytes);
         }
@@ -285,14 +285,14 @@ impl World {
         }
     }
 
-    /// Writes the current batch, if necessary, and reports the result to the node.
+    /// Writes the current batch, if necessary, and reports the result to the replica.
     fn report_completion(&mut self) {
         self.write();
         let Some((durable, state, due)) = self.log.completion.take() else { return };
-        self.node.handle_storage(state);
+        self.replica.handle_storage(state);
         if let Some(proof) = durable {
             self.trace(|| format!("durable up to {}", proof.get()));
-            self.node.handle_durable(&proof, self.now);
+            self.replica.handle_durable(&proof, self.now);
         }
         if due && self.job.is_none() {
             let dir = self.dirs.snap();
@@ -331,8 +331,8 @@ impl World {
                 self.feed(i, &body);
             }
         }
-        if self.node.poll_timeout() <= self.now.mono {
-            self.node.handle_timeout(self.now);
+        if self.replica.poll_timeout() <= self.now.mono {
+            self.replica.handle_timeout(self.now);
             self.take_appends();
         }
         self.check_disk();
@@ -355,7 +355,7 @@ impl World {
     fn lose(&mut self, i: usize) {
         if let Some(conn) = self.clients[i].conn.clone() {
             self.clients[i].lose_connection();
-            self.node.handle(Input::Disconnected { conn }, self.now);
+            self.replica.handle(Input::Disconnected { conn }, self.now);
             self.take_appends();
         }
     }
@@ -367,7 +367,7 @@ impl World {
                 // Simulate a long pause of the process, which must not make any session expire.
                 let expired = self.watcher.expired.load(Ordering::Relaxed);
                 self.now.mono = self.now.mono + Duration::from_secs(100);
-                self.node.handle_timeout(self.now);
+                self.replica.handle_timeout(self.now);
                 self.take_appends();
                 assert_eq!(
                     self.watcher.expired.load(Ordering::Relaxed),
@@ -385,7 +385,7 @@ impl World {
         }
     }
 
-    /// Takes all frames that the node has sent to clients, and checks them.
+    /// Takes all frames that the replica has sent to clients, and checks them.
     fn collect(&mut self) {
         let mut answers = Vec::new();
         let mut closed = Vec::new();
@@ -472,12 +472,12 @@ impl World {
         assert!(found.differences.is_empty(), "I9: {:?}", found.differences);
         self.now.mono = self.now.mono + Duration::from_millis(500);
         self.now.wall_ms += 500;
-        let node = Node::new(self.config.clone(), found.recovered, self.now, self.watcher.clone());
+        let replica = Replica::new(self.config.clone(), found.recovered, self.now, self.watcher.clone());
         let policy = SnapshotPolicy::new(&self.settings.storage, self.rng.below(u64::MAX));
         self.log = Log { worker: LogWorker::new(found.storage, policy), unwritten: None, completion: None };
         self.appends.clear();
-        self.shared = node.shared();
-        self.node = node;
+        self.shared = replica.shared();
+        self.replica = replica;
         let (tree, sessions) = self.history.crashed(found.last);
         {
             let mut store = self.shared.store_mut();

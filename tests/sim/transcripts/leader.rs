@@ -26,8 +26,8 @@ use super::words::{
     Words, configuration, durable, entry, format_zxid, next, next_zxid, number, reconfiguration, server,
     time, zxids,
 };
-use oxkeeper::peer::payload::encode_number;
-use oxkeeper::peer::{LearnerInfo, Packet, PacketKind, Touch};
+use oxkeeper::peer_proto::payload::encode_number;
+use oxkeeper::peer_proto::{LearnerInfo, Packet, PacketKind, Touch};
 use oxkeeper::types::{Instant, LinkId, SessionId, Zxid};
 use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin, ToLearner};
 use oxkeeper::zab::{CommitWindow, DurableState, LogView, Quorum, Quorums};

@@ -21,8 +21,8 @@
 //! in the payload.
 
 use super::words::{Words, durable, entry, format_zxid, next, next_zxid, server, time, zxid, zxids};
-use oxkeeper::peer::payload::{PROTOCOL, decode_number, encode_number};
-use oxkeeper::peer::{Packet, PacketKind};
+use oxkeeper::peer_proto::payload::{PROTOCOL, decode_number, encode_number};
+use oxkeeper::peer_proto::{Packet, PacketKind};
 use oxkeeper::types::{Instant, Zxid};
 use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
 use oxkeeper::zab::{CommitWindow, DurableState};

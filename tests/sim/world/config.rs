@@ -9,8 +9,8 @@ use crate::net::MemberIndex;
 use crate::plan::{Load, Plan, Shape};
 use oxkeeper::config::Settings;
 use oxkeeper::config::quorum::MemberKind;
-use oxkeeper::driver::MemberOptions;
-use oxkeeper::replica::member::MemberConfig;
+use oxkeeper::disk_worker::MemberOptions;
+use oxkeeper::member::MemberConfig;
 use std::time::Duration;
 
 /// The memory of each machine, in bytes.

@@ -13,8 +13,8 @@ use crate::support::fates::fates;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::SECTOR;
 use oxkeeper::disk::mem::MemDisk;
+use oxkeeper::member::LastCopyWarning;
 use oxkeeper::replica::DiskOp;
-use oxkeeper::replica::member::LastCopyWarning;
 use std::path::PathBuf;
 
 /// Damages the content of a file. The second argument is the length of the file without its trailing zeros.

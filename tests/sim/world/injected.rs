@@ -12,7 +12,7 @@ use crate::net::{MemberIndex, Port};
 use oxkeeper::config::quorum::MemberKind as Part;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::{InjectedIoError as DiskFault, MemDisk};
-use oxkeeper::replica::member::MemberInput;
+use oxkeeper::member::MemberInput;
 
 impl World {
     /// Begins the fault with index `n` in the schedule.

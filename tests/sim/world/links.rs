@@ -13,10 +13,10 @@ use crate::heap::{MS, SECOND};
 use crate::history::count_up_to;
 use crate::net::{MemberIndex, Port, retransmission};
 use bytes::BytesMut;
-use oxkeeper::driver::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
-use oxkeeper::peer::codec::write_packet;
-use oxkeeper::peer::{Heartbeat, Notification, Packet, PacketKind, Probe};
-use oxkeeper::replica::member::{LinkItem, MemberInput, OpenSnapshot};
+use oxkeeper::disk_worker::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
+use oxkeeper::member::{LinkItem, MemberInput, OpenSnapshot};
+use oxkeeper::peer_proto::codec::write_packet;
+use oxkeeper::peer_proto::{Heartbeat, Notification, Packet, PacketKind, Probe};
 use oxkeeper::types::{LinkId, ServerRole, Zxid};
 use std::hash::Hash;
 

@@ -9,8 +9,8 @@ use super::crowd::{BEGINS, containers, creates, frame};
 use super::{Event, World};
 use crate::heap::{MS, SECOND, Time};
 use crate::plan::Load;
+use oxkeeper::member::MemberInput;
 use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::replica::member::MemberInput;
 use oxkeeper::replica::{Conn, Input};
 use oxkeeper::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
 use oxkeeper::types::{Acl, Id, Zxid};
@@ -152,7 +152,7 @@ impl World {
 
     fn check_memory(&mut self) {
         let Some(process) = &self.machines[self.load.who].process else { return };
-        let changes = process.member.node().outstanding_changes();
+        let changes = process.member.replica().outstanding_changes();
         self.report_stuck(
             (changes > MAX_CHANGES).then(|| format!("the leader holds {changes} change records")),
         );

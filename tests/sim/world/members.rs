@@ -20,12 +20,12 @@ use bytes::BytesMut;
 use oxkeeper::config::quorum::Ensemble;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{
+use oxkeeper::disk_worker::{
     MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotJob, SnapshotPolicy, SnapshotReceiver,
     start_member,
 };
 use oxkeeper::limits::STEP_WORK;
-use oxkeeper::replica::member::{Member, MemberInput, MemberOutput, RoleChange};
+use oxkeeper::member::{Member, MemberInput, MemberOutput, RoleChange};
 use oxkeeper::replica::{DiskDone, DiskOp, Shared};
 use oxkeeper::types::random::SplitMix64;
 use oxkeeper::types::{Instant, Now, ServerRole};
@@ -394,7 +394,7 @@ impl World {
         let visited = p.shared.take_visited();
         assert!(visited <= MAX_VISITED, "I15: {} visits {visited} table entries in one step", id(who));
         p.visited += visited;
-        let done = p.member.node().work_done() + p.visited / VISITS_PER_UNIT;
+        let done = p.member.replica().work_done() + p.visited / VISITS_PER_UNIT;
         let step = done - std::mem::replace(&mut p.work_at_last_step, done);
         assert!(step <= LONGEST_STEP, "I15: {} does {step} units of work in one step", id(who));
         let spent = (done - p.work_charged) * UNIT;

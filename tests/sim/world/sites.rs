@@ -17,7 +17,7 @@ use crate::heap::{MS, SECOND, Time};
 use crate::history::{self, History};
 use crate::net::MemberIndex;
 use crate::sites::{Fate, Loss, both_ways, pairs};
-use oxkeeper::replica::member::MemberInput;
+use oxkeeper::member::MemberInput;
 use oxkeeper::types::Generation;
 use oxkeeper::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 use std::collections::BTreeSet;

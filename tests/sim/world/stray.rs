@@ -14,7 +14,7 @@ use crate::net::MemberIndex;
 use crate::plan::Plan;
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
+use oxkeeper::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use oxkeeper::replica::{DiskDone, DiskOp, TreeSource};
 use oxkeeper::storage::{Epochs, names};
 use oxkeeper::txn::{Record, Txn, TxnHeader, kind};

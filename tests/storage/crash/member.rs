@@ -13,7 +13,9 @@ use crate::crash::paths::{Path, ScriptResult, empty_dirs, now};
 use crate::crash::verdict::{AllowedHistory, EpochHistory, Expectation, Trace};
 use bytes::BytesMut;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, start_member};
+use oxkeeper::disk_worker::{
+    MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, start_member,
+};
 use oxkeeper::replica::{DiskDone, DiskOp};
 use oxkeeper::storage::{StorageError, StorageRules};
 use oxkeeper::tree::TreeConfig;

@@ -13,7 +13,7 @@ use crate::crash::member::{segments, sync_from_leader};
 use oxkeeper::disk::Disk;
 use oxkeeper::disk::media::FsState;
 use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::driver::start_member;
+use oxkeeper::disk_worker::start_member;
 use oxkeeper::tree::TreeConfig;
 use oxkeeper::types::Zxid;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Writes a data directory from a seed, and damages its logs.
 
 use crate::support::rng::Rng;
-use oxkeeper::driver::{LoadedDatabase, start};
+use oxkeeper::disk_worker::{LoadedDatabase, start};
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::log::format;
 use oxkeeper::storage::{Dirs, SpaceThresholds, Storage, StorageError, StorageRules};

@@ -11,7 +11,7 @@ use crate::support::dirs::{Dir, copy_into};
 use crate::support::rng::Rng;
 use crate::support::{Kind, java, process, size};
 use directory::{Directory, Log, open, znode};
-use oxkeeper::driver::LoadedDatabase;
+use oxkeeper::disk_worker::LoadedDatabase;
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::types::Zxid;
 use std::collections::{BTreeMap, BTreeSet};

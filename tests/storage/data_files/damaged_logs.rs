@@ -1,7 +1,7 @@
 //! Tests that a start on a real file system, where releasing space erases it, leaves damaged logs alone.
 
 use crate::support::dirs::Dir;
-use oxkeeper::driver::start;
+use oxkeeper::disk_worker::start;
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::log::format;
 use oxkeeper::storage::{Dirs, StorageRules};

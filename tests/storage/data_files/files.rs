@@ -3,7 +3,7 @@
 
 use oxkeeper::disk::mem::MemDisk;
 use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::driver::{LoadedDatabase, start};
+use oxkeeper::disk_worker::{LoadedDatabase, start};
 use oxkeeper::replica::RecoveredDatabase;
 use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;

@@ -14,7 +14,7 @@ use crate::support::rng::Rng;
 
 mod workload;
 
-use oxkeeper::driver;
+use oxkeeper::disk_worker;
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::{Dirs, StorageRules};
 use oxkeeper::tree::TreeConfig;
@@ -49,7 +49,8 @@ fn replay(dir: &Path) -> (i64, usize) {
     copy_into(dir, copy.path()).expect("a copy");
     let tree = TreeConfig { extended_types: true, ..TreeConfig::default() };
     let dirs = Dirs::new(copy.path(), copy.path());
-    let found = driver::start(&RealDisk::new(), &dirs, &StorageRules::default(), tree).expect("recovery");
+    let found =
+        disk_worker::start(&RealDisk::new(), &dirs, &StorageRules::default(), tree).expect("recovery");
     assert!(found.differences.is_empty(), "digests differ: {:?}", found.differences);
     (found.recovered.tree.digest(), found.recovered.sessions.len())
 }

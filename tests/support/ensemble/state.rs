@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use oxkeeper::driver;
+use oxkeeper::disk_worker;
 use oxkeeper::jute::Reader;
 use oxkeeper::os::disk::RealDisk;
 use oxkeeper::storage::{Dirs, StorageRules};
@@ -67,7 +67,7 @@ impl State {
         copy_into(dir, copy.path()).map_err(|e| format!("{}: {e}", dir.display()))?;
         let config = TreeConfig { extended_types: true, ..TreeConfig::default() };
         let dirs = Dirs::new(copy.path(), copy.path());
-        let start = driver::start(&RealDisk::new(), &dirs, rules, config);
+        let start = disk_worker::start(&RealDisk::new(), &dirs, rules, config);
         let start = start.map_err(|e| format!("{}: {e}", dir.display()))?;
         let differences = start.differences.iter().map(|d| format!("{d:?}")).collect();
         let mut tree = start.recovered.tree;

@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! * The requests of a connection reach the node in the order in which they arrived. To ensure this, a thread
+//! * The requests of a connection reach the replica in the order in which they arrived. To ensure this, a thread
 //!   passes on a request only while it holds the lock on the connection's [`ClientState`], and only after all
 //!   earlier requests have been submitted or added to the same batch.
 //! * Replies may be sent by a thread that is holding that lock. The code that sends replies must therefore
@@ -179,7 +179,7 @@ impl ClientService {
         verdict
     }
 
-    /// Refuses a request that exceeds a limit. The node produces the error reply, so that this
+    /// Refuses a request that exceeds a limit. The replica produces the error reply, so that this
     /// reply keeps its position among the connection's other replies.
     fn refuse(&self, conn: &Arc<Conn>, body: &[u8], now: Now, batch: &mut Vec<CoreMessage>) {
         let Some(serving) = self.state.serving_for(conn) else { return };

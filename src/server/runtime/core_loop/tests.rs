@@ -7,10 +7,10 @@ use parking_lot::Mutex;
 use super::*;
 use crate::config::Settings;
 use crate::disk::mem::MemDisk;
-use crate::driver::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
+use crate::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
 use crate::limits::{CORE_BUDGET_MS, LOG_BATCH_BYTES};
-use crate::replica::member::MemberInput;
-use crate::replica::{Input, Node, NoopObserver, ReplicaConfig, Request, Wake};
+use crate::member::MemberInput;
+use crate::replica::{Input, NoopObserver, Replica, ReplicaConfig, Request, Wake};
 use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::disk_thread::DiskThread;
 use crate::server::runtime::executor::Submit;
@@ -23,7 +23,7 @@ use crate::zab::Proposal;
 const HEAVY: i64 = 0;
 
 struct Recorder {
-    node: Node,
+    replica: Replica,
     seen: Arc<Mutex<Vec<String>>>,
     /// Number of steps of timeout work that are still due.
     due: Arc<Mutex<usize>>,
@@ -74,8 +74,8 @@ impl StateMachine for Recorder {
 
     fn take_dirty_conns(&mut self, _: &mut Vec<Arc<Conn>>) {}
 
-    fn node(&self) -> &Node {
-        &self.node
+    fn replica(&self) -> &Replica {
+        &self.replica
     }
 
     fn assigns_zxids(&self) -> bool {
@@ -110,12 +110,12 @@ impl Rig {
         let metrics = Arc::default();
         let disk = DiskService::new(worker, Arc::clone(&metrics), settings.storage.clone(), Arc::default());
         let config = ReplicaConfig::standalone(&settings, 1);
-        let node = Node::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
+        let replica = Replica::new(config, found.recovered, clock::now(), Arc::new(NoopObserver));
         let inbox = Arc::new(Queue::default());
         let seen = Arc::default();
         let due = Arc::default();
         let core = CoreLoop::new(Core {
-            machine: Recorder { node, seen: Arc::clone(&seen), due: Arc::clone(&due) },
+            machine: Recorder { replica, seen: Arc::clone(&seen), due: Arc::clone(&due) },
             inbox: Arc::clone(&inbox),
             disk: Arc::new(disk),
             snapshots: Arc::default(),

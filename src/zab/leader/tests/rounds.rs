@@ -1,7 +1,7 @@
 //! Tests of ping rounds, and of a quorum that goes silent.
 
 use super::*;
-use crate::peer::{KEEP_ALIVE, Ping, PingRound, Pong};
+use crate::peer_proto::{KEEP_ALIVE, Ping, PingRound, Pong};
 use crate::zab::leader::FollowerRoom;
 
 impl Rig {

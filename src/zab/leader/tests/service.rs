@@ -1,8 +1,8 @@
 //! Tests of an established leader: requests, timeouts, hand-over and reconfiguration.
 
 use super::*;
-use crate::peer::payload::encode_designated;
-use crate::peer::{Activation, ForwardedRequest, Touch};
+use crate::peer_proto::payload::encode_designated;
+use crate::peer_proto::{Activation, ForwardedRequest, Touch};
 use crate::types::SessionId;
 
 #[test]

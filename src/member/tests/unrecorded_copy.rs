@@ -1,0 +1,245 @@
+//! Tests of a survivor whose files are damaged, or have no record of commits.
+
+use super::last_copy::{as_in_production, restart, stop_all};
+use super::*;
+use crate::disk::Disk as _;
+use crate::disk::mem::MemDisk;
+use crate::disk_worker::SnapshotJob;
+use crate::storage::replaced::last_copy;
+use crate::storage::side_files::{read_conflict, read_lineage, replace_lineage};
+use crate::storage::{Dirs, StorageRules};
+use std::path::{Path, PathBuf};
+
+const SNAPSHOTS: &str = "/data/version-2";
+
+/// Returns a stopped ensemble that has created `/old-<epoch>-<n>` in each of its epochs.
+fn with_data(epochs: u32) -> Cluster {
+    let mut cluster = Cluster::stopped(3, 0, &[], as_in_production);
+    for epoch in 1..=epochs {
+        restart(&mut cluster, &[1, 2, 3]);
+        let mut client = cluster.connect(1);
+        for n in 0..10 {
+            assert_eq!(cluster.create(&mut client, &format!("/old-{epoch}-{n}")), Some(0));
+        }
+        cluster.advance(2000);
+    }
+    stop_all(&mut cluster);
+    cluster
+}
+
+/// Gives members 2 and 3 new disks, and lets them serve until `epoch`. They create `znodes` in each epoch.
+fn replace_others(cluster: &mut Cluster, epoch: u32, znodes: u32) {
+    cluster.disks.retain(|id, _| *id == 1);
+    cluster.now.wall_ms += 1000;
+    for epoch in 1..=epoch {
+        restart(cluster, &[2, 3]);
+        cluster.elect();
+        for n in 0..znodes {
+            let mut client = cluster.connect(2);
+            assert_eq!(cluster.create(&mut client, &format!("/new-{epoch}-{n}")), Some(0));
+        }
+    }
+    cluster.warnings.clear();
+}
+
+/// Lets member 1 write a snapshot of its whole log, as ZooKeeper does at an election.
+fn write_snapshot(cluster: &mut Cluster) {
+    cluster.start(1);
+    let server = &cluster.servers[&1];
+    let lock = server.worker.history_lock();
+    let rules = StorageRules::default();
+    let job =
+        SnapshotJob::begin(&server.member.shared(), &cluster.disks[&1], SNAPSHOTS.as_ref(), &rules, &lock);
+    let mut job = job.unwrap().unwrap();
+    while job.step(usize::MAX).unwrap() {}
+    let _written = job.finish().unwrap();
+    stop_all(cluster);
+}
+
+/// Leaves member 1 only the files that ZooKeeper has.
+fn remove_records(cluster: &Cluster) {
+    let disk = &cluster.disks[&1];
+    let files = disk.state().names.into_keys();
+    files
+        .filter(|path| path.to_string_lossy().contains("oxkeeper"))
+        .for_each(|path| disk.remove(&path).unwrap());
+}
+
+fn empty_epoch_file(cluster: &Cluster) {
+    assert!(cluster.disks[&1].damage(&Path::new(SNAPSHOTS).join("acceptedEpoch"), Vec::clear));
+}
+
+fn flip_bit(cluster: &Cluster) {
+    assert!(cluster.disks[&1].damage("/log/version-2/log.100000001".as_ref(), |log| {
+        let path = log.windows(8).position(|bytes| bytes == b"/old-1-5").unwrap();
+        log[path] ^= 4;
+    }));
+}
+
+fn kept(cluster: &Cluster) -> Vec<PathBuf> {
+    last_copy::kept(&cluster.disks[&1], &Dirs::new("/data".as_ref(), "/log".as_ref()))
+}
+
+fn serves(cluster: &Cluster) -> bool {
+    cluster.servers[&1].roles.last().is_some_and(|role| role.serving)
+}
+
+fn has_file(cluster: &Cluster, path: &str) -> bool {
+    cluster.disks[&1].exists(path.as_ref()).unwrap()
+}
+
+fn start_survivor(cluster: &mut Cluster, millis: u64) {
+    cluster.start(1);
+    cluster.advance(millis);
+}
+
+#[test]
+fn a_damaged_member_refuses_a_leader_that_it_would_refuse_with_intact_files() {
+    mutant::assert_detects(&["damaged-files-uncompared"], || {
+        for damage in [flip_bit, empty_epoch_file] {
+            for (epoch, znodes) in [(1, 0), (1, 2), (2, 0), (3, 2)] {
+                let mut cluster = with_data(2);
+                damage(&cluster);
+                replace_others(&mut cluster, epoch, znodes);
+                start_survivor(&mut cluster, 8000);
+                assert!(cluster.servers[&1].member.refuses_leader() && !serves(&cluster), "{epoch} {znodes}");
+                assert!(has_file(&cluster, "/log/version-2/log.100000001"));
+                assert!(read_conflict(&cluster.disks[&1], SNAPSHOTS.as_ref()).is_some());
+            }
+        }
+    });
+}
+
+#[test]
+fn a_repair_from_an_intact_majority_reports_no_last_copy() {
+    for damage in [flip_bit, empty_epoch_file] {
+        for has_records in [true, false] {
+            let mut cluster = with_data(2);
+            damage(&cluster);
+            if !has_records {
+                remove_records(&cluster);
+            }
+            restart(&mut cluster, &[1, 2, 3]);
+            assert!(serves(&cluster) && cluster.exists(1, "/old-2-9"));
+            assert!(kept(&cluster).is_empty() && cluster.warnings.is_empty());
+        }
+    }
+}
+
+#[test]
+fn files_without_records_are_kept_if_the_leader_lacks_their_data() {
+    mutant::assert_detects(&["missing-data-unnoticed"], || {
+        // The leader has never changed a znode, or lacks a change on which a later epoch has built.
+        for (old_epochs, znodes) in [(1, 0), (2, 0), (2, 1)] {
+            for damage in [|_: &Cluster| (), empty_epoch_file] {
+                let mut cluster = with_data(old_epochs);
+                write_snapshot(&mut cluster);
+                remove_records(&cluster);
+                damage(&cluster);
+                replace_others(&mut cluster, old_epochs + 1, znodes);
+                start_survivor(&mut cluster, 5000);
+                assert!(serves(&cluster) && !cluster.exists(1, "/old-1-0"), "{old_epochs} {znodes}");
+                assert!(
+                    has_file(&cluster, "/log/last-copy-1/version-2/log.100000001"),
+                    "{old_epochs} {znodes}"
+                );
+                assert_eq!(kept(&cluster).len(), 2);
+                cluster.assert_converged();
+            }
+        }
+    });
+}
+
+#[test]
+fn a_restore_is_not_reported_as_a_loss() {
+    for damage in [|_: &Cluster| (), flip_bit, remove_records] {
+        let mut cluster = with_data(2);
+        damage(&cluster);
+        replace_others(&mut cluster, 3, 0);
+        stop_all(&mut cluster);
+        for disk in [&cluster.disks[&2], &cluster.disks[&3]] {
+            let mut lineage = read_lineage(disk, SNAPSHOTS.as_ref());
+            lineage.mark_chosen(3);
+            replace_lineage(disk, SNAPSHOTS.as_ref(), &lineage).unwrap();
+        }
+        restart(&mut cluster, &[2, 3]);
+        start_survivor(&mut cluster, 5000);
+        assert!(serves(&cluster) && kept(&cluster).is_empty());
+        let saved = ["/data/before-resync-20000000b/README", "/data/version-2.damaged-1/reason.txt"];
+        assert!(saved.iter().any(|file| has_file(&cluster, file)));
+    }
+}
+
+#[test]
+fn an_uncommitted_tail_in_a_snapshot_is_set_aside_without_a_report() {
+    let mut cluster = with_data(1);
+    restart(&mut cluster, &[1, 2, 3]);
+    let leader = cluster.elect();
+    let mut client = cluster.connect(leader);
+    let followers: Vec<i64> = (1..=3).filter(|id| *id != leader).collect();
+    followers.iter().for_each(|id| cluster.servers.get_mut(id).unwrap().stalled = true);
+    assert_eq!(cluster.create(&mut client, "/unacknowledged"), None);
+    stop_all(&mut cluster);
+    let (first, last) = (cluster.disks[&1].clone(), cluster.disks[&leader].clone());
+    cluster.disks.extend([(leader, first), (1, last)]);
+    write_snapshot(&mut cluster);
+    remove_records(&cluster);
+    restart(&mut cluster, &[2, 3]);
+    start_survivor(&mut cluster, 5000);
+    assert!(serves(&cluster) && !cluster.exists(1, "/unacknowledged") && cluster.exists(1, "/old-1-9"));
+    assert!(
+        kept(&cluster).is_empty() && has_file(&cluster, "/log/before-snapshot-1/version-2/log.200000001")
+    );
+}
+
+#[test]
+fn an_empty_leader_of_an_earlier_epoch_is_reported_before_the_grace_period_ends() {
+    let mut cluster = with_data(2);
+    replace_others(&mut cluster, 1, 0);
+    start_survivor(&mut cluster, 5000);
+    assert!(cluster.servers[&1].member.refuses_leader());
+}
+
+#[test]
+fn a_wait_that_only_the_accepted_epoch_causes_is_reported_and_costs_no_vote() {
+    let mut cluster = with_data(1);
+    let _written = cluster.disks[&1].replace(&Path::new(SNAPSHOTS).join("acceptedEpoch"), b"5").unwrap();
+    let conflict = |cluster: &Cluster| read_conflict(&cluster.disks[&1], SNAPSHOTS.as_ref());
+    restart(&mut cluster, &[2, 3]);
+    start_survivor(&mut cluster, 8000);
+    assert!(conflict(&cluster).is_none());
+    cluster.advance(4000);
+    let member = &cluster.servers[&1].member;
+    assert!(matches!(member.abstention(), Some(Abstention::EpochAhead(_))) && !member.refuses_leader());
+    assert!(conflict(&cluster).unwrap().concerns_only_epochs());
+
+    let with_record = MemDisk::with(cluster.disks[&1].state());
+    cluster.kill(3);
+    cluster.elect();
+    assert!(serves(&cluster) && conflict(&cluster).is_none());
+    cluster.kill(1);
+    cluster.disks.insert(1, with_record);
+    cluster.start(1);
+    assert!(!cluster.servers[&1].member.refuses_leader());
+}
+
+#[test]
+fn a_leader_whose_tree_is_in_doubt_does_not_replace_the_tree_that_can_repair_it() {
+    let mut cluster = with_data(2);
+    write_snapshot(&mut cluster);
+    // As after ZooKeeper and a careless purge: only the digests show that member 3 lacks the first epoch.
+    for disk in cluster.disks.values() {
+        let files = disk.state().names.into_keys();
+        let is_removed =
+            |path: &PathBuf| path.to_string_lossy().contains("oxkeeper") || path.ends_with("log.100000001");
+        files.filter(is_removed).for_each(|path| disk.remove(&path).unwrap());
+    }
+    restart(&mut cluster, &[1, 3]);
+    assert!(cluster.servers[&3].roles.iter().any(|change| change.role == ServerRole::Leader));
+    assert!(cluster.exists(1, "/old-1-0"));
+    assert!(
+        cluster.servers[&3].roles.iter().any(has_diverged),
+        "the successor's digest exposes the wrong tree"
+    );
+    assert!(kept(&cluster).is_empty());
+}
