@@ -57,9 +57,9 @@ pub mod storage;
 
 pub mod admin;
 pub mod audit;
-pub mod backup;
 pub mod cli;
 pub mod client;
+pub mod control;
 mod history;
 pub mod kerberos;
 pub mod metrics;
@@ -67,4 +67,3 @@ pub mod net;
 pub mod os;
 pub mod server;
 pub mod tls;
-pub mod tool;

@@ -8,11 +8,11 @@
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
+use crate::control::headroom::Headroom;
+use crate::control::problem::ProblemKind;
+use crate::control::turned_away::RecentCounts;
 use crate::metrics::{BufferSizes, Gauges, Metrics, ServerStats};
 use crate::os::clock;
-use crate::types::headroom::Headroom;
-use crate::types::problem::ProblemKind;
-use crate::types::turned_away::RecentCounts;
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The values that `srvr` and `stat` print.

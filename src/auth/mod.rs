@@ -32,6 +32,7 @@ pub use x509::identities as x509_identities;
 pub(crate) use x509::is_subject as is_x509_subject;
 
 use crate::config::Secret;
+use crate::config::settings::DigestAlgorithm;
 use crate::limits::QUOTED_INPUT;
 use crate::types::Id;
 use parking_lot::RwLock;

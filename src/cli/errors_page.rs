@@ -4,7 +4,7 @@
 //! Exit codes, error codes and reason codes come from their tables in the code. The messages that stop a
 //! server are listed here by hand.
 
-use super::doctor::codes::Doc;
+use super::commands::doctor::codes::Doc;
 use crate::auth::reason::Reason;
 use crate::error::{self, ExitCode};
 use std::fmt::Write as _;

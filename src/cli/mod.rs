@@ -12,58 +12,19 @@
 
 // This module must be declared first, so that its macros are in scope in the modules below.
 #[macro_use]
-pub(crate) mod output;
+pub mod common;
 
-pub(crate) mod acl;
-pub(crate) mod audit;
-pub(crate) mod backup;
-mod certificates;
-pub(crate) mod check;
-pub(crate) mod configuration;
-pub(crate) mod connection;
-pub(crate) mod container;
-pub(crate) mod diff;
-pub(crate) mod directories;
-pub(crate) mod doctor;
-pub(crate) mod du;
-pub(crate) mod dump;
-pub mod error;
+pub mod acl;
+pub mod backup;
+pub mod commands;
+pub mod ensemble;
+mod help;
+mod host;
+
 #[cfg(test)]
 mod errors_page;
-pub mod exit;
-pub(crate) mod fsck;
-pub(crate) mod generate;
-mod help;
-mod history;
-pub(crate) mod init;
-pub(crate) mod keys;
-mod local_server;
-pub(crate) mod logging;
-mod notices;
-pub mod progress;
-pub(crate) mod promote;
-mod prune;
-pub(crate) mod purge;
-mod redaction;
 #[cfg(test)]
 mod released;
-mod reload;
-mod report;
-pub(crate) mod rescue;
-mod resolve;
-pub(crate) mod restore;
-pub(crate) mod serve;
-mod service;
-pub(crate) mod setup;
-pub mod shell;
-pub(crate) mod status;
-mod systemd;
-mod top;
-pub(crate) mod transfer;
-pub(crate) mod tree_args;
-pub(crate) mod txnlog;
-mod undelete;
-pub mod walking;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -72,7 +33,13 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::types::version::LONG_VERSION;
-use exit::ExitStatus;
+use commands::{
+    audit, check, container, diff, doctor, du, dump, fsck, generate, history, init, keys, promote, prune,
+    purge, reload, report, rescue, resolve, restore, serve, setup, shell, status, top, transfer, txnlog,
+    undelete,
+};
+use common::exit::ExitStatus;
+use common::output;
 
 /// Arguments that clap passes through unparsed, for commands that accept ZooKeeper's single-dash flags.
 #[derive(Debug, Clone, Args)]
@@ -103,9 +70,9 @@ struct CommandLine {
 /// The subcommands of `oxkeeper`.
 #[derive(Debug, Subcommand)]
 enum Command {
-    Acl(Box<acl::AclArgs>),
+    Acl(Box<commands::acl::AclArgs>),
     Audit(audit::AuditArgs),
-    Backup(backup::BackupArgs),
+    Backup(commands::backup::BackupArgs),
     Check(Box<check::CheckArgs>),
     /// Run a server that is configured by environment variables
     ///
@@ -179,9 +146,9 @@ impl Command {
             Command::Container(raw) if raw.words == ["--help"] => print_help("container"),
             Command::Purge(raw) if raw.words == ["--help"] => print_help("purge"),
             Command::Txnlog(raw) if raw.words == ["--help"] => print_help("txnlog"),
-            Command::Acl(args) => acl::run(args),
+            Command::Acl(args) => commands::acl::run(args),
             Command::Audit(args) => audit::run(args),
-            Command::Backup(args) => backup::run(args),
+            Command::Backup(args) => commands::backup::run(args),
             Command::Check(args) => check::run(args),
             Command::Container(raw) => container::run(&raw.words),
             Command::Diff(args) => diff::run(args),

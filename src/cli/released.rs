@@ -8,7 +8,7 @@
 //! `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new items.
 
 use super::CommandLine;
-use super::shell::startup::{ShellOptions, USAGE};
+use super::commands::shell::startup::{ShellOptions, USAGE};
 use crate::admin::Command as AdminCommand;
 use crate::admin::Word;
 use crate::config::keys;

@@ -12,6 +12,7 @@ use crate::storage::side_files::{SideFiles, read_lineage};
 use crate::storage::{Dirs, SpaceThresholds, StorageRules};
 use crate::tree::TreeConfig;
 use crate::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
+use crate::types::random::SplitMix64;
 use crate::types::{Acl, LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use bytes::BytesMut;

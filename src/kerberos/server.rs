@@ -30,8 +30,8 @@ use super::mechanism::{self, AcceptorProperty, LoginProperty};
 use super::{auth_error, token};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
+use crate::control::problem::{Problem, ProblemKind};
 use crate::limits::SASL_TOKEN;
-use crate::types::problem::{Problem, ProblemKind};
 
 /// The mechanisms that clients may authenticate with.
 #[derive(Clone)]

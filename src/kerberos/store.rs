@@ -24,8 +24,8 @@ use super::keytab::{self, Keytab, KeytabEntry};
 use super::krb5_ffi::{KrbError, MemoryCache, Tgt};
 use super::lockout::{self, Comparison};
 use super::rotation::KeyRotation;
+use crate::control::problem::{Problem, ProblemKind};
 use crate::os::clock::{self, unix_seconds};
-use crate::types::problem::{Problem, ProblemKind};
 
 /// Identifies one version of a file by its device, inode, size and `ctime` (seconds and nanoseconds).
 type FileFingerprint = (u64, u64, u64, i64, i64);

@@ -25,9 +25,9 @@ use super::oxkeeper;
 use super::table::Metrics;
 use super::tls;
 use super::turned_away;
+use crate::control::turned_away::Cause;
 use crate::os::clock;
 use crate::types::text::escape_key;
-use crate::types::turned_away::Cause;
 
 /// A checkpoint of the histogram of every summary, indexed by metric name and, for a keyed summary, by key.
 pub(super) type SummaryCheckpoints = HashMap<(&'static str, Option<String>), HistogramCheckpoint>;

@@ -20,11 +20,11 @@ use super::stages::{self, Stage};
 use super::steps::{self, Step};
 use super::table::Metrics;
 use super::top::truncate;
+use crate::control::problem::ProblemKind;
 use crate::limits::{TOP_PRINTED, TOP_TEXT};
 use crate::os::clock;
 use crate::types::Subtree;
 use crate::types::load::{Load, LoadTable};
-use crate::types::problem::ProblemKind;
 use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 

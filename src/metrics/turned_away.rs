@@ -10,10 +10,10 @@ use std::net::IpAddr;
 
 use parking_lot::Mutex;
 
-use crate::types::Instant;
-use crate::types::turned_away::{
+use crate::control::turned_away::{
     Cause, NamedCount, RECENT_MINUTES, RecentCount, RecentCounts, RefusedClients,
 };
+use crate::types::Instant;
 
 /// The counter of refusals, with the label `cause`.
 pub(crate) const TOTAL: &str = "oxkeeper_turned_away";

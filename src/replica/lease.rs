@@ -84,7 +84,7 @@ pub(crate) enum Connectivity {
 
 /// The current lease. The core renews it, and the connection threads check it before they send.
 #[derive(Debug)]
-pub(super) struct Lease {
+pub(crate) struct Lease {
     /// The value of [`Contact::confirmed`] from the last renewal.
     confirmed: AtomicU64,
     /// Until this instant, output is allowed regardless of the session timeout. It is `u64::MAX` if

@@ -99,7 +99,7 @@ impl MemoryGuard {
     }
 
     /// Returns how many bytes of transactions may wait for the disk, if `usual` is the limit with enough memory.
-    pub(super) fn backlog_limit(&self, usual: usize) -> usize {
+    pub(crate) fn backlog_limit(&self, usual: usize) -> usize {
         if self.is_critical.load(Relaxed) { usual / CRITICAL_BACKLOG_DIVISOR } else { usual }
     }
 
@@ -108,7 +108,7 @@ impl MemoryGuard {
         DataCapacity(self.of_quorum.load(Relaxed))
     }
 
-    pub(super) fn set_of_quorum(&self, capacity: DataCapacity) {
+    pub(crate) fn set_of_quorum(&self, capacity: DataCapacity) {
         self.of_quorum.store(capacity.0, Relaxed);
     }
 

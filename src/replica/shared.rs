@@ -54,7 +54,7 @@ pub struct Shared {
     pub(super) sessions: Mutex<SessionTracker>,
     /// No other lock is taken while this one is held.
     pub(super) former_holders: Mutex<FormerHolders>,
-    pub(super) lease: Lease,
+    pub(crate) lease: Lease,
     /// Whether the store is an empty placeholder: see [`Replica::make_room_for_tree`](super::Replica::make_room_for_tree).
     /// It is set before the placeholder is installed, and cleared after it has been replaced.
     pub(super) is_tree_released: AtomicBool,

@@ -321,7 +321,7 @@ fn logs_that_end_before_the_committed_zxid_are_older_but_can_be_opened() {
     append(&mut r.storage, 1..=4);
     r.storage.sync_marks().unwrap();
     r.storage.refresh(Some(Zxid(4))).unwrap();
-    let older = || crate::backup::offline::extent::find_older_state(&disk, &dirs()).unwrap();
+    let older = || crate::cli::backup::offline::extent::find_older_state(&disk, &dirs()).unwrap();
     assert_eq!(older(), None);
     disk.damage(&at("log.1"), |f| f.truncate(16 + 2 * 49));
     assert_eq!(older().map(|state| (state.last, state.previous_last)), Some((Zxid(2), Zxid(4))));

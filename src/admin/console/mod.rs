@@ -27,7 +27,6 @@ pub(crate) mod chart;
 pub(crate) mod history;
 pub(crate) mod html;
 pub(crate) mod overview;
-pub(crate) mod report;
 pub(crate) mod sessions;
 pub(crate) mod tree;
 pub(crate) mod units;

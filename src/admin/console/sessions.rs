@@ -4,8 +4,10 @@ use maud::{Markup, html};
 
 use super::action::Action;
 use super::html::{Cell, encode, note, pager, table};
-use super::report::{ConnectedSession, EndedSession, LastHeard, PageCursor, SessionList, SessionQuery};
 use super::units;
+use crate::control::member_report::{
+    ConnectedSession, EndedSession, LastHeard, PageCursor, SessionList, SessionQuery,
+};
 use crate::types::SessionId;
 
 /// Each list with its value of the `show` URL parameter and the title of its tab.

@@ -11,9 +11,9 @@ use std::ops::ControlFlow;
 use super::envi::environment;
 use super::*;
 use crate::config::settings::FourLw;
+use crate::control::headroom::Headroom;
+use crate::control::problem::ProblemKind;
 use crate::metrics::{Gauges, Metrics};
-use crate::types::headroom::Headroom;
-use crate::types::problem::ProblemKind;
 use crate::types::process::EnvironmentFacts;
 use crate::types::{Instant, ServerRole, SessionId, Zxid};
 

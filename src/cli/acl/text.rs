@@ -1,7 +1,6 @@
 //! Formats ACLs as text, both for display and for commands that an operator can paste into a shell.
 
-use crate::cli::error::sanitize;
-use crate::cli::shell;
+use crate::cli::common::error::sanitize;
 use crate::types::{Acl, perms};
 
 /// A permission bit, with its letter, its name and a description of what it allows.
@@ -47,8 +46,14 @@ pub(crate) fn set_acl_argument(list: &[Acl]) -> Option<String> {
     let text = list.iter().map(entry).collect::<Vec<_>>().join(",");
     let is_printable =
         !text.contains(crate::types::text::is_control) && list.iter().all(|a| a.id.scheme != "digest");
-    let (parsed, complaints) = shell::acl::parse(&text);
+    let (parsed, complaints) = crate::cli::acl::syntax::parse(&text);
     (is_printable && parsed == list && complaints.is_empty()).then_some(text)
+}
+
+/// Returns whether the id is a masked digest (`user:x`), which the server shows to clients without ADMIN
+/// permission.
+pub(crate) fn is_masked(scheme: &str, id: &str) -> bool {
+    scheme == "digest" && id.ends_with(":x")
 }
 
 #[cfg(test)]

@@ -19,11 +19,11 @@ use tracing::{info, warn};
 use super::HostNaming;
 use super::held_tickets::{HeldTickets, TicketId};
 use crate::auth::sasl::AuthRefusal;
+use crate::control::problem::{Problem, ProblemKind};
 use crate::kerberos::initiator::{Conversation, Initiator, ServiceRule, TicketOffer};
 use crate::kerberos::tickets::{ServiceTicket, Tickets, ValidTicket};
 use crate::limits::TICKET_REPLACE_PAUSE_S;
 use crate::os::clock::unix_seconds;
-use crate::types::problem::{Problem, ProblemKind};
 
 /// Number of times per ticket lifetime that a member replaces its tickets for the other members. With four,
 /// elections work during a KDC outage of up to three quarters of that lifetime.

@@ -161,13 +161,13 @@ impl Replica {
     }
 
     /// Proposes a transaction that uses up a zxid and has no other effect.
-    pub(in crate::replica) fn propose_empty(&mut self, now: Now) {
+    pub(crate) fn propose_empty(&mut self, now: Now) {
         let Parts { mut cx, write_queue, applier, .. } = self.parts(now);
         write_queue.propose_empty(&mut cx, applier);
     }
 
     /// Proposes an empty transaction with the tree's digest, so that every member compares its own tree with it.
-    pub(in crate::replica) fn propose_digest(&mut self, now: Now) {
+    pub(crate) fn propose_digest(&mut self, now: Now) {
         let Parts { mut cx, write_queue, applier, .. } = self.parts(now);
         write_queue.propose_digest(&mut cx, applier);
     }

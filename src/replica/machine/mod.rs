@@ -170,7 +170,7 @@ impl Replica {
     }
 
     /// Reports an event to the observer.
-    pub(super) fn note(&self, event: &Event<'_>) {
+    pub(crate) fn note(&self, event: &Event<'_>) {
         self.shared.note(event);
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::admin::console::report::ReportedProblem;
+use crate::control::member_report::ReportedProblem;
 use crate::metrics::Metrics;
 use crate::server::admission::AdmissionControl;
 use crate::server::auth::roles::AdminRoles;

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::members::NoAnswer;
 use crate::admin::console::overview::{MemberHealth, MemberLag, MemberLine, MemberSite};
-use crate::admin::console::report::{MemberReport, ReportedProblem};
 use crate::config::quorum::{Ensemble, MemberKind};
+use crate::control::member_report::{MemberReport, ReportedProblem};
 use crate::types::{ServerId, Zxid};
 use crate::zab::quorum::{Quorum, server_id};
 

@@ -18,10 +18,10 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::admin::console::overview::without_date;
-use crate::admin::console::report::{ConsoleResponse, MemberReport, ReportRequest};
 use crate::admin::facts::MemberFacts;
 use crate::client::{four_letter_word, parse_pairs};
 use crate::config::quorum::ConfiguredMember;
+use crate::control::member_report::{ConsoleResponse, MemberReport, ReportRequest};
 use crate::limits::INQUIRY_MS;
 use crate::net::election::{Inquiries, InquiryError};
 

@@ -25,9 +25,6 @@ use super::session_lists;
 use super::source::LiveSource;
 use crate::admin::console::action::Action;
 use crate::admin::console::overview::{EnsembleView, Overview, UpcomingExpiry};
-use crate::admin::console::report::{
-    ConsoleResponse, PageCursor, ReportRequest, ReportedProblem, SessionList, SessionQuery, Viewer,
-};
 use crate::admin::console::sessions::{SessionsPage, list_named};
 use crate::admin::console::tree::{SearchResults, ZnodeView, audit_trail, tree};
 use crate::admin::console::usage::{ClientLoad, WatchLine, usage, watches};
@@ -39,6 +36,9 @@ use crate::auth::rules::AdminRole;
 use crate::auth::{AclCaller, Identities, Providers};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
+use crate::control::member_report::{
+    ConsoleResponse, PageCursor, ReportRequest, ReportedProblem, SessionList, SessionQuery, Viewer,
+};
 use crate::history::query::{LogQuery, Subject};
 use crate::history::session::SessionRecords;
 use crate::history::timeline::Timeline;

@@ -14,11 +14,11 @@
 //! * A probe needs no authentication, so its response contains nothing but a short status text.
 
 use super::context::AdminContext;
+use crate::control::problem::{self, Disclosure, Impact, ProblemKind};
 use crate::net::http::{Reply, StatusCode};
 use crate::replica::LagLevel;
 use crate::server::telemetry::problems;
 use crate::types::ServerRole;
-use crate::types::problem::{self, Disclosure, Impact, ProblemKind};
 
 pub(super) const PROBLEMS: &str = "/readyz/problems";
 

@@ -15,12 +15,12 @@ use super::context::AdminContext;
 use super::identity::Authenticator;
 use crate::admin::StatusSource as _;
 use crate::admin::console::overview::without_date;
-use crate::admin::console::report::{
+use crate::auth::Providers;
+use crate::config::Settings;
+use crate::control::member_report::{
     ConnectedSession, ConsoleResponse, EndedSession, MemberReport, PageCursor, ReportRequest, SessionList,
     SessionQuery, SessionReport, Viewer, WithheldReason,
 };
-use crate::auth::Providers;
-use crate::config::Settings;
 use crate::limits::CONSOLE_PAGE_ROWS;
 use crate::net::election::{Inquiries, Protection};
 use crate::os::clock;

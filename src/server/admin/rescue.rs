@@ -32,6 +32,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::actions::{self, ActionError};
+use crate::control::sessions::Sessions;
 use crate::error::{Code, ExitCode};
 use crate::limits::RESCUE_TIMEOUT_MS;
 use crate::member::MemberInput;
@@ -42,7 +43,6 @@ use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
 use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::{Auditor, Unrecorded};
-use crate::server::telemetry::sessions::Sessions;
 use crate::types::audit_event::{AuditSubject, Decision, Operation, Outcome};
 use crate::types::{ServerId, SessionId};
 use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict};

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::reports::REPORTED_ROWS;
-use crate::admin::console::report::{PageCursor, SessionQuery, SessionReport};
 use crate::admin::console::sessions::{EndedLine, LiveLine};
+use crate::control::member_report::{PageCursor, SessionQuery, SessionReport};
 use crate::limits::CONSOLE_PAGE_ROWS;
 use crate::os::clock;
 use crate::replica::Shared;

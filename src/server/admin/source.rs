@@ -17,14 +17,14 @@ use crate::admin::{
 use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::config::quorum::Ensemble;
 use crate::config::{Settings, keys};
+use crate::control::headroom::Headroom;
+use crate::control::problem::ProblemKind;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::metrics::{Gauges, Metrics};
 use crate::server::runtime::ensemble_status::LearnerSummary;
 use crate::server::telemetry::source::WordSource;
 use crate::storage::names;
 use crate::tree::{SessionScan, UsageScan};
-use crate::types::headroom::Headroom;
-use crate::types::problem::ProblemKind;
 use crate::types::{ServerRole, SessionId, Zxid};
 
 /// The placeholder that replaces a secret.

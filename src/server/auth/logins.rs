@@ -25,6 +25,7 @@ use crate::auth::AclCaller;
 use crate::auth::policy::Client;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, SaslStep};
+use crate::control::problem::Problem;
 use crate::kerberos::UnusableKeytab;
 use crate::kerberos::pool::{Job, Lane};
 use crate::os::clock;
@@ -32,7 +33,6 @@ use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
 use crate::server::runtime::{CoreMessage, Queue};
 use crate::types::ConnId;
-use crate::types::problem::Problem;
 
 /// Delay before closing a connection whose authentication was refused in the last step of the exchange, in
 /// milliseconds. Such a client believes that it has authenticated, and would reconnect immediately.

@@ -13,14 +13,14 @@ use std::mem::{Discriminant, discriminant};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-use crate::admin::console::report::truncate_name;
+use crate::control::member_report::truncate_name;
+use crate::control::turned_away::Cause;
 use crate::limits::REPEATED_LOG_LINES;
 use crate::metrics::Metrics;
 use crate::net::{CloseReason, Severity};
 use crate::os::clock;
 use crate::replica::{Conn, describe_request};
 use crate::server::telemetry::ended_sessions::identity_of;
-use crate::types::turned_away::Cause;
 use crate::types::{Frequency, IntervalLimiter};
 
 /// During an election, every client is refused once a second. Those lines must not bury the election's own.

@@ -27,6 +27,7 @@ use crate::admin::{Word, WordResponse};
 use crate::auth::enforce::Enforcement;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
+use crate::control::turned_away::Cause;
 use crate::error::Code;
 use crate::limits::CLOSED_APART_MS;
 use crate::metrics::Metrics;
@@ -55,7 +56,6 @@ use crate::server::telemetry::source::WordSource;
 use crate::server::telemetry::traffic;
 use crate::server::tls::keys::TlsKeys;
 use crate::tls::X509Identity;
-use crate::types::turned_away::Cause;
 use crate::types::{ConnId, Now};
 
 /// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.

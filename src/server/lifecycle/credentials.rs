@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::{jaas_file, session_secrets};
 use crate::config::Settings;
+use crate::control::problem::Problem;
 use crate::kerberos::quorum::{peer_ticket_problems, refresh_peer_tickets};
 use crate::kerberos::{missing_copy_warning, poll_keytabs};
 use crate::os::clock;
@@ -23,7 +24,6 @@ use crate::server::auth::logins::SaslAuthenticator;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
 use crate::server::tls::key_reload;
 use crate::server::tls::keys::TlsKeys;
-use crate::types::problem::Problem;
 
 /// Interval at which the files are checked for changes. The manual promises to notice one within five seconds.
 const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(4);

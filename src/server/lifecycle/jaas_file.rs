@@ -7,12 +7,12 @@ use std::path::PathBuf;
 use crate::config::Settings;
 use crate::config::jaas::{JaasSection, parse_jaas};
 use crate::config::properties::{BadProperties, decode_text};
+use crate::control::problem::{Problem, ProblemKind};
 use crate::kerberos::keytab::{self, KeytabError};
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::os::secrecy::can_be_reread;
 use crate::tls::TlsError;
 use crate::tls::store::read_bounded;
-use crate::types::problem::{Problem, ProblemKind};
 
 /// Stands for the value of a system property, which only the configuration loader knows.
 const UNKNOWN: &str = "<property>";

@@ -16,10 +16,12 @@ use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
-use super::reload_socket::{ReloadMode, ReloadRequest, ReloadVerdict};
+use super::reload_socket::ReloadRequest;
 use super::session_secrets;
 use crate::config::Settings;
 use crate::config::keys::{self, by_name};
+use crate::control::problem::{Problem, ProblemKind};
+use crate::control::reload_socket::{ReloadMode, ReloadVerdict};
 use crate::error::Code;
 use crate::kerberos::{self, Krb5ConfChange};
 use crate::os::clock;
@@ -33,7 +35,6 @@ use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::{ProblemSource, ServerMonitor};
 use crate::server::tls::key_reload;
 use crate::server::tls::keys::TlsKeys;
-use crate::types::problem::{Problem, ProblemKind};
 
 /// How long the verdict waits for the rehearsal of the next start, which can depend on DNS.
 const REHEARSAL_WAIT: Duration = Duration::from_secs(10);

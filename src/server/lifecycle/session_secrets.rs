@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
-use super::reload_socket::ReloadMode;
 use crate::config::Settings;
+use crate::control::problem::{Problem, ProblemKind};
+use crate::control::reload_socket::ReloadMode;
 use crate::error::ExitCode;
 use crate::os::secrecy::can_be_reread;
 use crate::replica::Shared;
 use crate::server::failure::ServerFailure;
 use crate::session::{SessionPasswords, SessionSecrets};
 use crate::tls::store::read_bounded;
-use crate::types::problem::{Problem, ProblemKind};
 
 const MAX_FILE_BYTES: usize = 16 << 10;
 

@@ -8,10 +8,10 @@ use tokio::sync::watch;
 
 use crate::config::Settings;
 use crate::config::quorum::ClientAddress;
+use crate::control::headroom::Load;
 use crate::net::{KillReason, Registry};
 use crate::os::rlimit::PortClass;
 use crate::replica::Conn;
-use crate::types::headroom::Load;
 
 /// The open connections of both client ports, and the address that the plaintext port should listen on.
 pub(crate) struct ClientListeners {

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use super::ended_sessions::identity_of;
-use crate::admin::console::report::truncate_name;
 use crate::auth::policy::report::REPORT_PATH;
+use crate::control::member_report::truncate_name;
 use crate::limits::{DEFAULT_JUTE_MAX_BUFFER, REPEATED_LOG_LINES};
 use crate::os::clock;
 use crate::proto::OpCode;

@@ -16,8 +16,8 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::Mutex;
 use tracing::{debug, info};
 
-use crate::admin::console::report::{EndedSession, LastHeard, truncate_name};
 use crate::auth::may_reveal_password;
+use crate::control::member_report::{EndedSession, LastHeard, truncate_name};
 use crate::os::clock;
 use crate::replica::{Conn, SessionEnded};
 use crate::server::runtime::dispose::dispose;

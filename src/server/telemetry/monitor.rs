@@ -10,11 +10,11 @@ use tracing::{error, info};
 use super::status::Facts;
 use crate::admin::{FourLetterWords, Whitelist};
 use crate::config::Settings;
+use crate::control::problem::{Problem, Urgency};
 use crate::metrics::Metrics;
 use crate::server::admission::AdmissionControl;
 use crate::server::runtime::state::ServerState;
 use crate::server::tls::keys::TlsKeys;
-use crate::types::problem::{Problem, Urgency};
 
 /// A background check whose latest result is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -23,6 +23,7 @@ use crate::auth::Providers;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
+use crate::control::turned_away::Cause;
 use crate::error::Code;
 use crate::history::session::LinkState;
 use crate::limits::{FREED_AT_ONCE, REPEATED_LOG_LINES};
@@ -35,7 +36,6 @@ use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::audit_event::Decision;
-use crate::types::turned_away::Cause;
 use crate::types::{Frequency, IntervalLimiter, SessionId};
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in

@@ -7,6 +7,7 @@ use rustix::io::Errno;
 
 use super::monitor::ServerMonitor;
 use crate::admin::console::units;
+use crate::control::problem::{Problem, ProblemKind};
 use crate::disk::Disk as _;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
@@ -14,7 +15,6 @@ use crate::storage::Dirs;
 use crate::storage::names::CURRENT_EPOCH;
 use crate::storage::replaced::last_copy;
 use crate::types::ServerRole;
-use crate::types::problem::{Problem, ProblemKind};
 use crate::types::usage::is_near_max_buffer;
 
 /// A disk is reported if less than this percentage of it is free.

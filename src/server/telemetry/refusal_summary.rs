@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use super::ended_sessions::identity_of;
 use super::monitor::ServerMonitor;
+use crate::control::turned_away::{Cause, NamedCount, RefusalSummary};
 use crate::metrics::turned_away::commonest;
 use crate::os::clock;
-use crate::types::turned_away::{Cause, NamedCount, RefusalSummary};
 
 impl ServerMonitor {
     /// Returns the commonest addresses and principals for each recent cause. After refusals by `maxClientCnxns`,

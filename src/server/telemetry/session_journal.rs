@@ -1,7 +1,7 @@
 //! Turns the events of sessions into records for the [session journal](crate::history::journal).
 
 use super::ended_sessions::identity_of;
-use crate::admin::console::report::EndedSession;
+use crate::control::member_report::EndedSession;
 use crate::history::journal::{Journal, Series};
 use crate::history::session::{ConnectionRecord, EndRecord, LinkState, SessionRecord};
 use crate::os::clock;

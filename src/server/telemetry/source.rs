@@ -17,14 +17,14 @@ use crate::admin::{
     ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
     ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, ServerStatus, SessionsStatus, StatusSource, envi,
 };
+use crate::control::headroom::{Headroom, Load};
+use crate::control::problem::ProblemKind;
 use crate::metrics::{Gauges, Metrics};
 use crate::net::{Flow, Registry};
 use crate::os::{clock, process};
 use crate::proto::OpCode;
 use crate::replica::{Conn, ConnPhase, Connectivity, Shared};
 use crate::server::runtime::listeners::session_timeout;
-use crate::types::headroom::{Headroom, Load};
-use crate::types::problem::ProblemKind;
 use crate::types::{ConnId, ServerRole, SessionId, Zxid};
 use crate::watch::ListingEntry;
 

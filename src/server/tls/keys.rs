@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use tracing::warn;
 
 use super::clients::{CLIENT, SecureClients};
+use crate::control::problem::{Problem, ProblemKind};
 use crate::os::clock;
 use crate::tls::ca_expiry;
 use crate::tls::certificate::Certificate;
@@ -15,7 +16,6 @@ use crate::tls::material::Material;
 use crate::tls::quorum::QuorumTls;
 use crate::tls::renewal::own_certificate;
 use crate::tls::{Audience, ReloadOutcome, ServerTls};
-use crate::types::problem::{Problem, ProblemKind};
 
 /// The name of the quorum and election ports in logs and metrics.
 const QUORUM: &str = "quorum";

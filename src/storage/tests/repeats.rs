@@ -4,7 +4,7 @@ use super::super::log::format::{frame, header};
 use super::super::log::read::tests::entry;
 use super::super::names::log_name;
 use super::{at, dirs, open};
-use crate::cli::fsck::verify::{FileCondition, verify_log};
+use crate::cli::commands::fsck::verify::{FileCondition, verify_log};
 use crate::disk::mem::MemDisk;
 use crate::disk::{Disk, DiskFile};
 use crate::types::Zxid;

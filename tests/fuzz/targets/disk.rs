@@ -360,11 +360,11 @@ pub mod datadir {
 
 /// A backup. The input is used both as a tar archive and as the text of a manifest.
 pub mod archive {
-    use oxkeeper::backup::archive::{CopyThrottle, Manifest, open, verify};
+    use oxkeeper::cli::backup::archive::{CopyThrottle, Manifest, open, verify};
+    use oxkeeper::cli::common::error::CommandError;
+    use oxkeeper::cli::common::progress::Progress;
     use oxkeeper::disk::mem::MemDisk;
     use oxkeeper::disk::{Disk, DiskFile};
-    use oxkeeper::tool::error::CommandError;
-    use oxkeeper::tool::progress::Progress;
     use std::path::Path;
 
     fn read(data: &[u8]) -> Result<Manifest, CommandError> {

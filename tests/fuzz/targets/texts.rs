@@ -206,11 +206,12 @@ pub mod members {
 
 /// Input to `oxkeeper shell`. The text is tried as a command line, as an ACL, and as the program's arguments.
 pub mod command {
-    use oxkeeper::cli::shell::{acl, parse_arguments, parse_line};
+    use oxkeeper::cli::acl::syntax;
+    use oxkeeper::cli::commands::shell::{parse_arguments, parse_line};
 
     pub fn decode(data: &[u8]) -> bool {
         let text = String::from_utf8_lossy(data);
-        parse_line(&text).is_ok() | !acl::parse(&text).0.is_empty()
+        parse_line(&text).is_ok() | !syntax::parse(&text).0.is_empty()
     }
 
     pub fn check(data: &[u8]) {
@@ -218,7 +219,7 @@ pub mod command {
         if let Ok(words) = parse_line(&text) {
             assert!(words.iter().all(|w| text.contains(w.as_str()) || w == "-w"));
         }
-        let (list, complaints) = acl::parse(&text);
+        let (list, complaints) = syntax::parse(&text);
         assert!(list.len() + complaints.len() >= text.split(',').count());
         let letters = |bits: i32| -> String {
             [(1, 'r'), (2, 'w'), (4, 'c'), (8, 'd'), (16, 'a')]
@@ -230,7 +231,7 @@ pub mod command {
         let again: Vec<String> =
             list.iter().map(|a| format!("{}:{}:{}", a.id.scheme, a.id.id, letters(a.perms))).collect();
         if !list.is_empty() {
-            assert_eq!(acl::parse(&again.join(",")), (list, Vec::new()));
+            assert_eq!(syntax::parse(&again.join(",")), (list, Vec::new()));
         }
         let arguments: Vec<String> = text.split(' ').map(str::to_owned).collect();
         let _ = parse_arguments(&arguments);

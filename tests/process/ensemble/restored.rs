@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper::cli::walking::{Walk, WalkOptions};
+use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper::proto::ConnectRequest;
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};

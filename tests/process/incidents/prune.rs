@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use bytes::Bytes;
-use oxkeeper::cli::walking::{Walk, WalkOptions};
+use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper::types::{Acl, CreateMode, Id, perms};
 use rustix::process::Signal;

@@ -9,7 +9,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Spec};
 use crate::support::{Server, fourlw, ox, process};
-use oxkeeper::cli::walking::{Walk, WalkOptions};
+use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper::types::{Acl, CreateMode, Id, Stat};
 use std::collections::BTreeMap;

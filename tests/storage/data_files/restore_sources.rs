@@ -180,7 +180,8 @@ fn an_older_snapshot_takes_the_place_of_a_lost_one() {
     copy_into(&rolled, &site.path("data/version-2")).unwrap();
     site.expect("backup --data-dir data --all --to all", 0, "");
     let archive =
-        oxkeeper::backup::archive::open(&oxkeeper::os::disk::RealDisk::new(), &site.path("all")).unwrap();
+        oxkeeper::cli::backup::archive::open(&oxkeeper::os::disk::RealDisk::new(), &site.path("all"))
+            .unwrap();
     fs::remove_file(site.path("all").join(&archive.manifest.snapshots.last().unwrap().file.name)).unwrap();
     site.expect("restore --from all --data-dir new", 0, "as recorded in the archive");
     assert_eq!(state_of(&site.path("new")), state_of(&site.path("data")));

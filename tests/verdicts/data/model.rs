@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use oxkeeper::cli::walking::{Walk, WalkOptions};
+use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::types::{Acl, CreateMode, Id};
 

@@ -1,0 +1,122 @@
+//! Applies the access rules of a zoo.cfg for `acl can` and `acl audit`, with the server's own code.
+
+use std::collections::BTreeMap;
+
+use super::access::AclSubject;
+use super::survey::open_permissions;
+use crate::auth::enforce::Enforcement;
+use crate::auth::policy::{AccessControl, Client, Grants, Verdict, lower_case_account};
+use crate::auth::{AclCaller, Providers};
+use crate::cli::acl::text::PERMISSIONS;
+use crate::cli::host::server_config::ServerConfig;
+use crate::config::access::AccessSettings;
+use crate::kerberos::{self, accounts};
+use crate::types::{Acl, Id, perms};
+
+/// Returns what the rules permit `subject`, with the groups that it has on this host.
+pub(super) fn grants_of(subject: &AclSubject, context: &ServerConfig) -> Grants {
+    let settings = &context.settings;
+    let mut identities = vec![subject.id.clone()];
+    let is_super = match subject.id.scheme.as_str() {
+        "sasl" => subject
+            .principal
+            .iter()
+            .chain([&subject.id.id])
+            .any(|name| settings.auth.super_users.contains(name)),
+        "x509" => settings.auth.x509_super_user.as_ref() == Some(&subject.id.id),
+        "digest" => {
+            settings.auth.super_digest.as_ref().is_some_and(|id| id.matches(subject.id.id.as_bytes()))
+        }
+        _ => false,
+    };
+    identities.extend(is_super.then(|| Id::new("super", "")));
+    let providers =
+        Providers { default_realm: kerberos::default_realm(settings, &context.krb5), ..Providers::default() };
+    let enforcement = Enforcement::of(&settings.auth);
+    let client = Client {
+        caller: AclCaller { providers: &providers, identities: &identities },
+        principal: subject.principal.as_deref(),
+        required_schemes: enforcement.schemes.as_deref(),
+    };
+    let access = AccessControl::new(&settings.access);
+    look_up_groups(&access, client.system_accounts(), &settings.access);
+    access.grants(&client)
+}
+
+/// Records the members of the groups that the rules name, as a server does for a client with these `users` as accounts.
+fn look_up_groups(access: &AccessControl, mut users: Vec<String>, settings: &AccessSettings) {
+    let others: Vec<_> = users.iter().filter_map(|user| lower_case_account(user)).collect();
+    users.extend(others);
+    let mut groups_by_user: BTreeMap<String, Vec<String>> =
+        users.iter().map(|user| (user.clone(), Vec::new())).collect();
+    for name in settings.keys().values().flatten().filter_map(|item| item.strip_prefix("group:")) {
+        let Some((id, listed)) = accounts::group(name) else { continue };
+        let by_id =
+            users.iter().filter(|user| accounts::group_ids(user).is_some_and(|ids| ids.contains(&id)));
+        for user in by_id.cloned().chain(listed) {
+            groups_by_user.entry(user).or_default().push(name.to_owned());
+        }
+    }
+    for (user, groups) in groups_by_user {
+        access.set_system_groups(&user, &groups);
+    }
+}
+
+/// Returns what the policies permit a client that has authenticated, but that no rule names.
+pub(super) fn grants_of_any_user(settings: &AccessSettings) -> Grants {
+    let policies = AccessSettings { denied: Default::default(), anonymous: None, ..settings.clone() };
+    let identities = [("sasl", ""), ("x509", ""), ("ip", "0.0.0.0"), ("ip", "0:0:0:0:0:0:0:0")]
+        .map(|(scheme, id)| Id::new(scheme, id));
+    let caller = AclCaller { providers: &Providers::default(), identities: &identities };
+    AccessControl::new(&policies).grants(&Client { caller, principal: None, required_schemes: None })
+}
+
+/// Decides on one permission in the sense of an ACL, in which CREATE and DELETE apply to the children of `path`.
+pub(super) fn decide(grants: &Grants, path: &str, bit: i32) -> Verdict {
+    if bit & (perms::CREATE | perms::DELETE) == 0 {
+        return grants.check(path, bit);
+    }
+    // No policy's path contains a NUL, so this stands for any child that has no policy of its own.
+    grants.check(&format!("{}/\0", path.trim_end_matches('/')), bit)
+}
+
+/// Returns whether `acl` lets any client make changes, but the policies refuse all of those changes.
+pub(super) fn is_protected(any_user: &Grants, path: &str, acl: &[Acl]) -> bool {
+    let open = open_permissions(acl);
+    open != 0
+        && PERMISSIONS.iter().all(|permission| {
+            open & permission.bit == 0 || decide(any_user, path, permission.bit).is_refusal()
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_subject_has_its_system_groups_and_super_user_rights() {
+        let properties = ["policy.a.path=/a", "policy.a.all=group:root", "superUser=zk-admin"];
+        let context = ServerConfig::new(None, &properties.map(|line| format!("zookeeper.{line}")), None);
+        for (user, is_refused) in [("root", false), ("zk-admin", false), ("no-such-user", true)] {
+            let grants = grants_of(&AclSubject { id: Id::new("sasl", user), principal: None }, &context);
+            assert_eq!(decide(&grants, "/a", perms::CREATE).is_refusal(), is_refused, "{user}");
+        }
+    }
+
+    #[test]
+    fn only_an_enforced_policy_for_specific_clients_protects_an_open_znode() {
+        for (key, value, expected) in [
+            ("policy.a.all", "sasl:ann", true),
+            ("policy.a.read", "world:anyone", true),
+            ("policy.a.create", "sasl:*", false),
+            ("policy.a.write", "ip:0.0.0.0/0", false),
+            ("policy.a.mode", "report", false),
+        ] {
+            let settings =
+                AccessSettings::parse([("policy.a.path".to_owned(), "/a"), (key.to_owned(), value)]).0;
+            let any_user = grants_of_any_user(&settings);
+            assert_eq!(is_protected(&any_user, "/a", &[Acl::open()]), expected, "{key}");
+            assert!(!is_protected(&any_user, "/", &[]));
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! `oxkeeper check --changes-to DIR`, which shows the settings that new files change, and compares them with the
+//! clients of this host's server.
+//!
+//! # Invariants
+//!
+//! * A change is refused only because of a fact. Whatever is not known is reported as not checked.
+//! * Only what changes is judged, so a looser value is never refused. Nor is `access.deny.*` or `limit.*`.
+//! * The server is asked only if a comparison needs its facts.
+
+mod access;
+mod comparison;
+mod diff;
+mod files;
+mod finding;
+mod impact;
+mod os_groups;
+mod sessions;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::draft::{Draft, DraftError};
+use crate::cli::common::exit::ExitStatus;
+use crate::cli::common::output;
+use crate::cli::host::configuration::OnDisk;
+use crate::cli::host::local_server::{self, ServerProcess};
+use crate::config::{Invocation, LoadRequest, Settings, load};
+use crate::control::client_facts::{ClientFacts, FactsQuery};
+use crate::control::reload_socket::FactsError;
+use crate::types::text::escape;
+use comparison::{Comparison, Scene};
+use diff::Change;
+use finding::{FindingKind, PlanFinding};
+use impact::Impact;
+
+const FACTS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The result of the command. The playbooks read its JSON form, so fields are only added.
+#[derive(Debug, Serialize)]
+struct Plan {
+    refused: bool,
+    changes: Vec<Change>,
+    findings: Vec<PlanFinding>,
+}
+
+/// Compares the files below `root` with the configuration of `request`.
+pub(super) fn run(request: &LoadRequest, root: &Path, pid: Option<i32>, is_json: bool) -> ExitStatus {
+    let ask = |query: &FactsQuery| {
+        let found = || match &request.invocation {
+            Invocation::File(file) => ServerProcess::find(file).map(|process| process.pid()),
+            Invocation::Arguments(_) => None,
+        };
+        local_server::facts(pid.or_else(found).ok_or(FactsError::NotRunning)?, query, FACTS_TIMEOUT)
+    };
+    let plan = match examine(request, root, ask) {
+        Ok(plan) => plan,
+        Err(error) => {
+            eprintln!("error: {error}");
+            return ExitStatus::Usage;
+        }
+    };
+    let out = &mut output::stdout();
+    let written = if is_json {
+        serde_json::to_writer_pretty(&mut *out, &plan).map_err(io::Error::from).and_then(|()| writeln!(out))
+    } else {
+        plan.print(out)
+    };
+    output::report_write_error("check", written.and_then(|()| out.flush()));
+    ExitStatus::failure_if(plan.refused)
+}
+
+fn examine(
+    request: &LoadRequest,
+    root: &Path,
+    ask: impl FnOnce(&FactsQuery) -> Result<ClientFacts, FactsError>,
+) -> Result<Plan, DraftError> {
+    let draft = Draft::open(root)?;
+    let drafted = load(request, &draft);
+    let (mut new, _) = draft.accept(request, &drafted)?;
+    let installed = load(request, &OnDisk);
+    let mut changes = diff::between(&installed, &drafted, &draft);
+    let mut findings = Vec::new();
+    if let Some(old) = &installed.settings {
+        findings.extend(uncompared(&changes, old));
+        findings.extend(files::unchecked(old, &new, &draft));
+        draft.redirect(&mut new);
+        findings.extend(files::judge_suites(old, &new, &changes)?);
+        findings.extend(compare(old, &new, &changes, ask));
+    } else {
+        let keys =
+            changes.iter().filter(|change| change.impact != Impact::None).map(|change| change.key.clone());
+        let text = "the effect on clients, because the installed configuration has errors";
+        findings.push(PlanFinding::new(FindingKind::NotChecked, keys.collect(), text));
+    }
+    findings.sort_by_key(|finding| finding.kind);
+    let unchecked = findings.iter().filter(|finding| finding.kind == FindingKind::NotChecked);
+    let unchecked: BTreeSet<&String> = unchecked.flat_map(|finding| &finding.keys).collect();
+    for change in changes.iter_mut().filter(|change| unchecked.contains(&change.key)) {
+        change.summary.push_str(" (not checked)");
+    }
+    let refused = findings.iter().any(|finding| finding.kind == FindingKind::Refusal);
+    Ok(Plan { refused, changes, findings })
+}
+
+/// Reports the changes that can turn a client away, but that no fact can decide.
+fn uncompared(changes: &[Change], old: &Settings) -> Option<PlanFinding> {
+    let is_uncompared = |change: &&Change| match change.impact {
+        Impact::None | Impact::Compared(_) => false,
+        Impact::Unchecked => true,
+        Impact::UncheckedIfReplaced => change.before.is_some(),
+        Impact::UncheckedWithTls => files::serves_tls(old),
+    };
+    let keys: Vec<String> = changes.iter().filter(is_uncompared).map(|change| change.key.clone()).collect();
+    (!keys.is_empty()).then(|| PlanFinding::unchecked(keys, "whether all clients still work"))
+}
+
+fn compare(
+    old: &Settings,
+    new: &Settings,
+    changes: &[Change],
+    ask: impl FnOnce(&FactsQuery) -> Result<ClientFacts, FactsError>,
+) -> Vec<PlanFinding> {
+    let keys_of = |comparison: Comparison| {
+        let own = changes.iter().filter(move |change| change.impact == Impact::Compared(comparison));
+        own.map(|change| change.key.clone())
+    };
+    let mut findings = Vec::from_iter(comparison::lost_words(old, new));
+    let needed: Vec<Comparison> =
+        Comparison::ALL.into_iter().filter(|comparison| comparison.is_needed(old, new)).collect();
+    if needed.is_empty() {
+        return findings;
+    }
+    let all_keys = || needed.iter().copied().flat_map(keys_of).collect();
+    let facts = ask(&comparison::query(&needed, old, new));
+    let scene = facts.map_err(Into::into).and_then(|facts| Scene::new(old, new, facts));
+    match scene {
+        Ok(scene) => {
+            for comparison in needed.iter().copied() {
+                findings.extend(comparison.judge(&scene, &keys_of(comparison).collect::<Vec<_>>()));
+            }
+            if scene.is_truncated {
+                let subject = "some of the sessions, because the server has too many to list";
+                findings.push(PlanFinding::unchecked(all_keys(), subject));
+            }
+        }
+        Err(why) => {
+            findings.push(PlanFinding::unchecked(all_keys(), format!("the effect on clients: {why}")))
+        }
+    }
+    findings
+}
+
+impl Plan {
+    fn print(&self, out: &mut dyn Write) -> io::Result<()> {
+        let width = self.changes.iter().map(|change| change.key.chars().count()).max().unwrap_or(0);
+        for change in &self.changes {
+            writeln!(out, "    {:<width$}    {}", escape(&change.key), escape(&change.summary))?;
+        }
+        for finding in &self.findings {
+            writeln!(out, "{}: {}", finding.kind, escape(&finding.text))?;
+        }
+        writeln!(out, "{}", self.verdict())
+    }
+
+    fn verdict(&self) -> &'static str {
+        let has = |kind| self.findings.iter().any(|finding| finding.kind == kind);
+        if self.refused {
+            "the new files would turn away clients of this server; correct them, or move those clients first"
+        } else if has(FindingKind::NotChecked) {
+            "nothing is refused, but not everything was checked"
+        } else if has(FindingKind::Warning) || has(FindingKind::Hit) {
+            "nothing is refused, but the new files affect the clients that are listed above"
+        } else if self.changes.is_empty() {
+            "no setting changes"
+        } else {
+            "the new files turn away no client of this server"
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Collects a timeline from the members of an ensemble, or from a data directory.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::cli::common::error::CommandError;
+use crate::cli::common::progress::Progress;
+use crate::cli::ensemble::connection::ConnectionConfig;
+use crate::cli::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
+use crate::client::{Blocking, ClientError};
+use crate::error::Code;
+use crate::history::journal;
+use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery};
+use crate::history::search::search;
+use crate::history::session::SessionRecords;
+use crate::history::timeline::Timeline;
+use crate::limits::TIMELINE_REQUEST_SESSIONS;
+use crate::storage::Dirs;
+use crate::types::Stat;
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// The reason why a member contributes nothing.
+#[derive(Debug, thiserror::Error)]
+enum MemberError {
+    #[error(transparent)]
+    Unavailable(#[from] MemberUnavailable),
+    #[error(
+        "you must be a super user or have the operate role; authenticate with --kerberos for your ticket, or with --keytab"
+    )]
+    NotPermitted,
+    #[error("it runs ZooKeeper or another release of Oxkeeper; use --data-dir on its host")]
+    Unsupported,
+    #[error("its disk is slow, or it is busy with other searches; raise --timeout")]
+    Stalled,
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    Client(#[from] ClientError),
+}
+
+pub(super) fn from_directory(
+    dirs: &Dirs,
+    query: &LogQuery,
+    mut problems: Vec<String>,
+) -> Result<Timeline, CommandError> {
+    let mut progress = Progress::on_terminal();
+    let log = search(dirs, query, &mut |records| {
+        progress.count(records, "records");
+        true
+    })?;
+    let records = journal::read(dirs, &log.sessions(&query.subject)).unwrap_or_else(|error| {
+        problems.push(error.to_string());
+        SessionRecords::default()
+    });
+    Ok(Timeline::new(&query.subject, &log, records, problems))
+}
+
+pub(super) fn from_ensemble(
+    connection: &ConnectionConfig,
+    options: &SurveyOptions,
+    query: &LogQuery,
+) -> Result<Timeline, CommandError> {
+    let found = survey::run(connection, options).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let mut problems: Vec<String> = found.membership_problem().into_iter().collect();
+    let mut members: Vec<Member<'_>> =
+        found.ids().into_iter().map(|id| Member { id, survey: &found, timeout: options.timeout }).collect();
+    // The leader's log is preferred, because the others may lag.
+    members.sort_by_key(|member| found.probes.get(&member.id).is_none_or(|probe| probe.mode() != "leader"));
+    if query.since_ms.is_none() {
+        // Members purge at different times. A search for a period before any log reads just one transaction.
+        let first = LogQuery { until_ms: Some(0), ..query.clone() };
+        members.sort_by_cached_key(|member| {
+            member.log(&first).ok().and_then(|log| log.searched_ms).map_or(i64::MAX, |(from, _)| from)
+        });
+    }
+    let log = match best_log(&members, query) {
+        Ok(log) => log,
+        Err(failures) => return from_local_member(connection, query, [problems, failures].concat()),
+    };
+    let sessions: Vec<i64> = log.sessions(&query.subject).into_iter().collect();
+    let mut records = SessionRecords::default();
+    for member in &members {
+        // A standalone server has no ID.
+        let id = (!found.ensemble.members.is_empty()).then_some(member.id);
+        if let Err(why) = member.add_sessions(&sessions, id, &mut records) {
+            problems.push(format!("member {}: its records of sessions are missing: {why}", member.id));
+        }
+    }
+    Ok(Timeline::new(&query.subject, &log, records, problems))
+}
+
+/// Asks one member after another until a log has no gaps, and returns the last of those with the most events.
+/// If no member answers, returns their reasons.
+fn best_log(members: &[Member<'_>], query: &LogQuery) -> Result<LogExcerpt, Vec<String>> {
+    let mut logs = Vec::new();
+    let mut failures = Vec::new();
+    for member in members {
+        match member.log(query) {
+            Ok(log) if log.gaps.iter().all(|gap| *gap == Gap::Hidden) => {
+                logs.push(log);
+                break;
+            }
+            Ok(log) => logs.push(log),
+            Err(why) => failures.push(format!("member {}: {why}", member.id)),
+        }
+    }
+    logs.into_iter().max_by_key(|log| log.events.len()).ok_or(failures)
+}
+
+/// Falls back to the files that `zoo.cfg` names, which works without a quorum and with ZooKeeper.
+fn from_local_member(
+    connection: &ConnectionConfig,
+    query: &LogQuery,
+    mut problems: Vec<String>,
+) -> Result<Timeline, CommandError> {
+    let reasons = format!("no member could be searched:\n  {}", problems.join("\n  "));
+    let Some(settings) = connection.settings() else { return Err(CommandError::Refused(reasons)) };
+    let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
+    problems.push(format!("only the files in {} were searched", dirs.data_log().display()));
+    from_directory(&dirs, query, problems)
+        .map_err(|error| CommandError::Refused(format!("{reasons}\n  local files: {error}")))
+}
+
+struct Member<'a> {
+    id: u64,
+    survey: &'a MemberSurvey<'a>,
+    timeout: Duration,
+}
+
+impl Member<'_> {
+    fn log(&self, query: &LogQuery) -> Result<LogExcerpt, MemberError> {
+        let HistoryReply::Log(log) = self.ask(&HistoryRequest::Log(query.clone()))? else {
+            return Err(MemberError::Unsupported);
+        };
+        Ok(log)
+    }
+
+    fn add_sessions(
+        &self,
+        sessions: &[i64],
+        label: Option<u64>,
+        records: &mut SessionRecords,
+    ) -> Result<(), MemberError> {
+        for chunk in sessions.chunks(TIMELINE_REQUEST_SESSIONS) {
+            let request = HistoryRequest::Sessions(chunk.iter().copied().collect());
+            let HistoryReply::Sessions(found) = self.ask(&request)? else {
+                return Err(MemberError::Unsupported);
+            };
+            records.add(label, found);
+        }
+        Ok(())
+    }
+
+    fn ask(&self, request: &HistoryRequest) -> Result<HistoryReply, MemberError> {
+        let session = self.survey.open(self.id)?;
+        let reply = self.poll(&session, &request.to_path());
+        session.close();
+        reply
+    }
+
+    fn poll(&self, session: &Blocking, path: &str) -> Result<HistoryReply, MemberError> {
+        let mut progress = Progress::on_terminal();
+        let mut searched = 0;
+        let mut advanced = Instant::now();
+        loop {
+            let data = match session.wait(session.client().get(path, false)) {
+                Ok((Some(data), stat)) if stat == Stat::default() => data,
+                Ok(_) | Err(ClientError::Refused { code: Code::NoNode, .. }) => {
+                    return Err(MemberError::Unsupported);
+                }
+                Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
+                    return Err(MemberError::NotPermitted);
+                }
+                Err(error) => return Err(error.into()),
+            };
+            match serde_json::from_slice::<HistoryReply>(&data).map_err(|_| MemberError::Unsupported)? {
+                HistoryReply::Searching { records } if records != searched => {
+                    searched = records;
+                    advanced = Instant::now();
+                    progress.count(records, "records");
+                }
+                HistoryReply::Searching { .. } if advanced.elapsed() > self.timeout => {
+                    return Err(MemberError::Stalled);
+                }
+                HistoryReply::Searching { .. } => {}
+                HistoryReply::Failed(why) => return Err(MemberError::Failed(why)),
+                reply @ (HistoryReply::Log(_) | HistoryReply::Sessions(_)) => return Ok(reply),
+            }
+            sleep(POLL);
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Reaches running servers: connects to them, surveys the members, and walks the tree.
+
+pub(crate) mod connection;
+pub(crate) mod rescue_socket;
+pub(crate) mod stage;
+pub(crate) mod tree_args;
+pub mod walking;
