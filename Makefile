@@ -33,7 +33,7 @@ run: quick  ## build and start three servers with Kerberos and TLS and a KDC of 
 
 check:      ## check formatting and lints, run unit and architecture tests; run before each commit
 	@packaging/setup.sh build
-	$(CARGO) fmt --check
+	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --lib --bins -- -D warnings
 	$(PLAIN) --lib --test architecture
 
@@ -41,7 +41,7 @@ test:       ## run the unit tests, simulator seeds, and real servers with Kerber
 	@tests/run core
 
 fmt:        ## format the sources
-	$(CARGO) fmt
+	$(CARGO) fmt --all
 
 ### Other demos and builds
 

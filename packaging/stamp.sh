@@ -5,6 +5,6 @@ set -eu
 cd "$(dirname "$0")/.."
 # Without this check, sources unpacked inside another repository would report that repository's commit.
 [ -e .git ]
-set -- src Cargo.toml Cargo.lock .cargo packaging/build.rs packaging/arch.sh packaging/portable.sh packaging/toolchain.sh
+set -- src Cargo.toml Cargo.lock .cargo packaging/build.rs packaging/stamp.rs packaging/arch.sh packaging/portable.sh packaging/toolchain.sh
 changes=$(git --no-optional-locks status --porcelain -- "$@")
 git -c log.showSignature=false log -1 --abbrev=10 --format="%h${changes:+.modified} %ct" -- "$@"

@@ -1,11 +1,12 @@
-//! Checks the structure of the crate by scanning its source files.
+//! Checks the structure of the three crates by scanning their source files.
 //!
-//! The tests enforce these rules:
+//! Cargo already keeps a crate from importing those above it. The tests enforce these further rules:
 //!
-//! * A module imports only the modules that its entry in `ALLOWED` lists, and those in `COMMON`.
-//! * A sans-IO module does not use clocks, files, threads, sockets or entropy directly.
-//! * There are no import cycles between the modules of the crate, or between the files of a module in `ACYCLIC`.
+//! * Within its crate, a module imports only the modules that its entry in `ALLOWED` lists, and those in `COMMON`.
+//! * The core does not use clocks, files, threads, sockets, entropy or the log.
+//! * There are no import cycles between the modules of a crate, or between the files of a module.
 //! * The parts of `server` import each other only in the order of `SERVER_PARTS`.
+//! * A command does not import another one.
 //! * Backup and recovery do not print.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
@@ -18,70 +19,88 @@ use std::path::{Path, PathBuf};
 
 use sources::{collect_rust_files, declared_module, lines, production_lines, test_modules};
 
-/// Modules that any module may import.
-const COMMON: &[&str] = &["types", "limits", "error", "config"];
+/// The folders of the crates in `src`.
+const CRATES: [&str; 3] = ["core", "io", "cli"];
 
-/// Each module, with the modules that it may import in addition to [`COMMON`].
+/// Modules that any module of their crate may import.
+const COMMON: &[&str] =
+    &["core/types", "core/limits", "core/error", "core/config", "io/limits", "io/version", "cli/common"];
+
+/// Each module, with the modules of its crate that it may import in addition to [`COMMON`].
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("types", &[]),
-    ("limits", &[]),
-    ("error", &[]),
-    ("config", &[]),
-    ("disk", &[]),
-    ("jute", &[]),
-    ("proto", &["jute"]),
-    ("lineage", &["jute", "txn"]),
-    ("peer", &["jute", "lineage"]),
-    ("txn", &["jute"]),
-    ("tree", &["txn", "jute", "proto"]),
-    ("watch", &["proto"]),
-    ("session", &[]),
-    ("auth", &["proto"]),
-    ("zab", &["peer", "txn", "disk"]),
+    ("core/types", &[]),
+    ("core/limits", &[]),
+    ("core/error", &[]),
+    ("core/config", &[]),
+    ("core/disk", &[]),
+    ("core/jute", &[]),
+    ("core/proto", &["jute"]),
+    ("core/lineage", &["jute", "txn"]),
+    ("core/peer_proto", &["jute", "lineage"]),
+    ("core/txn", &["jute"]),
+    ("core/tree", &["txn", "jute", "proto"]),
+    ("core/watch", &["proto"]),
+    ("core/session", &[]),
+    ("core/auth", &["proto"]),
+    ("core/zab", &["peer_proto", "txn", "disk"]),
     (
-        "replica",
-        &["zab", "peer", "tree", "watch", "session", "auth", "proto", "txn", "jute", "disk", "lineage"],
+        "core/replica",
+        &["zab", "peer_proto", "tree", "watch", "session", "auth", "proto", "txn", "jute", "disk", "lineage"],
     ),
-    ("storage", &["disk", "txn", "jute", "lineage"]),
-    ("driver", &["replica", "storage", "tree", "disk", "txn", "zab", "peer", "jute", "lineage"]),
-    ("os", &["disk"]),
-    ("tls", &["os", "auth"]),
-    ("kerberos", &["os", "auth", "peer", "jute"]),
-    ("client", &["proto", "jute", "tls", "kerberos", "auth"]),
-    ("net", &["peer", "jute", "tls", "kerberos", "os", "metrics", "auth", "zab"]),
-    ("admin", &["metrics", "os", "auth", "history"]),
-    ("metrics", &["os", "auth"]),
-    ("audit", &["os", "metrics", "disk"]),
-    ("history", &["os", "disk", "storage", "txn"]),
     (
-        "server",
+        "core/member",
         &[
-            "net", "client", "tls", "kerberos", "os", "admin", "metrics", "audit", "driver", "history",
-            "replica", "storage", "tree", "session", "watch", "txn", "disk", "proto", "auth", "zab", "peer",
+            "replica",
+            "zab",
+            "peer_proto",
+            "tree",
+            "session",
+            "auth",
+            "proto",
+            "txn",
+            "jute",
+            "disk",
             "lineage",
         ],
     ),
-    ("tool", &["os", "storage", "client"]),
-    ("backup", &["tool", "os", "disk", "storage", "tree", "txn", "client", "admin"]),
+    ("core/storage", &["disk", "txn", "jute", "lineage"]),
     (
-        "cli",
-        &[
-            "backup", "tool", "server", "client", "storage", "tree", "replica", "os", "disk", "txn", "proto",
-            "jute", "net", "admin", "metrics", "audit", "session", "history", "kerberos", "tls", "auth",
-            "zab", "lineage", "watch",
-        ],
+        "core/disk_worker",
+        &["member", "replica", "storage", "tree", "disk", "txn", "zab", "peer_proto", "jute", "lineage"],
     ),
+    ("io/limits", &[]),
+    ("io/version", &[]),
+    ("io/os", &[]),
+    ("io/tls", &["os"]),
+    ("io/kerberos", &["os"]),
+    ("io/client", &["tls", "kerberos"]),
+    ("io/history", &["os"]),
+    ("io/control", &["history"]),
+    ("io/metrics", &["os", "control"]),
+    ("io/net", &["tls", "kerberos", "os", "metrics", "control"]),
+    ("io/admin", &["metrics", "os", "history", "control"]),
+    ("io/audit", &["os", "metrics"]),
+    (
+        "io/server",
+        &["net", "client", "tls", "kerberos", "os", "admin", "metrics", "audit", "history", "control"],
+    ),
+    ("cli/common", &[]),
+    ("cli/acl", &[]),
+    ("cli/backup", &[]),
+    ("cli/host", &[]),
+    ("cli/ensemble", &["backup", "host"]),
+    ("cli/commands", &["acl", "backup", "host", "ensemble"]),
+    ("cli/help", &[]),
 ];
 
-/// Modules whose files must not form an import cycle.
+/// Modules whose files may form an import cycle.
 ///
-/// `proto` is missing because a multi is a request that contains requests. `tree` and `zab` are missing because
-/// their files implement methods of one type, which in turn contains the state of those files.
-const ACYCLIC: &[&str] = &[
-    "types", "config", "disk", "jute", "lineage", "peer", "txn", "auth", "session", "replica", "driver",
-    "os", "kerberos", "client", "net", "server", "cli", "watch", "storage", "tls", "admin", "metrics",
-    "audit", "history", "backup",
-];
+/// A multi is a request that contains requests. The files of `tree` and `zab` implement methods of one type, which in
+/// turn contains the state of those files. `limits` re-exports the constants of all its files.
+const CYCLIC: &[&str] = &["core/proto", "core/tree", "core/zab", "core/limits", "io/limits"];
+
+/// The commands whose job includes running others.
+const COMBINING_COMMANDS: &[&str] = &["serve", "container", "report"];
 
 /// The submodules of `server`. Each may import only from those before it.
 const SERVER_PARTS: &[&str] = &[
@@ -98,13 +117,7 @@ const SERVER_PARTS: &[&str] = &[
     "lifecycle",
 ];
 
-/// The sans-IO modules, which must not perform any I/O themselves.
-const SANS_IO: &[&str] = &[
-    "types", "limits", "error", "disk", "jute", "proto", "peer", "txn", "config", "tree", "watch", "session",
-    "auth", "zab", "replica", "storage", "driver", "lineage",
-];
-
-/// Names that must not appear in a sans-IO module, each with a hint about what to use instead.
+/// Names that must not appear in the core, each with a hint about what to use instead.
 const IO_NAMES: &[(&str, &str)] = &[
     ("std::time::Instant", "time comes in as types::Instant"),
     ("std::time::SystemTime", "wall time comes in as types::Now"),
@@ -117,6 +130,7 @@ const IO_NAMES: &[(&str, &str)] = &[
     ("TcpListener", "sockets belong to net"),
     ("UdpSocket", "sockets belong to net"),
     ("tokio", "the runtime belongs to the I/O layer"),
+    ("tracing", "the I/O layer logs the events that the core reports"),
     ("getrandom", "entropy comes in as an argument"),
     ("rustix", "system calls belong to os"),
     ("std::env", "the environment is read by cli"),
@@ -168,7 +182,7 @@ fn every_mutant_is_injected_and_named_by_a_test() {
     }
     let production: Vec<&str> = production.split('"').collect();
     let everything: Vec<&str> = everything.split('"').collect();
-    for (name, _) in oxkeeper::types::mutant::ALL {
+    for (name, _) in oxkeeper_core::types::mutant::ALL {
         let count = |strings: &[&str]| strings.iter().filter(|string| *string == name).count();
         assert!(count(&production) > 0, "the mutant {name} is never injected");
         assert!(count(&everything) > count(&production), "the mutant {name} has no test");
@@ -199,14 +213,22 @@ fn assert_no_problems(problems: &[String]) {
 }
 
 #[test]
-fn import_table_lists_exactly_the_modules_of_the_crate() {
-    let lib = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/lib.rs")).expect("lib.rs");
-    let mut modules: Vec<&str> =
-        production_lines(&lib).into_iter().filter_map(|(_, line)| declared_module(line)).collect();
-    modules.sort_unstable();
-    let mut rows: Vec<&str> = ALLOWED.iter().map(|(module, _)| *module).collect();
-    rows.sort_unstable();
-    assert_eq!(modules, rows);
+fn import_table_lists_exactly_the_modules_of_the_crates() {
+    let mut modules = BTreeSet::new();
+    for name in CRATES {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("src").join(name).join("lib.rs");
+        let lib = fs::read_to_string(file).expect("lib.rs");
+        let declared = production_lines(&lib).into_iter().filter_map(|(_, line)| declared_module(line));
+        modules.extend(declared.map(|module| format!("{name}/{module}")));
+    }
+    assert_eq!(modules, ALLOWED.iter().map(|(module, _)| (*module).to_owned()).collect());
+}
+
+/// Returns the modules of its own crate that a line of `module` refers to, in the form of [`ALLOWED`].
+fn referenced_siblings(module: &str, text: &str) -> Vec<String> {
+    let (own_crate, _) = module.split_once('/').expect("a crate and a module");
+    let named = referenced_modules(text).into_iter().map(|name| format!("{own_crate}/{name}"));
+    named.filter(|other| other != module && ALLOWED.iter().any(|(listed, _)| listed == other)).collect()
 }
 
 #[test]
@@ -214,12 +236,9 @@ fn imports_follow_the_graph() {
     let mut problems = Vec::new();
     for (module, allowed) in ALLOWED {
         for line in lines(module) {
-            for name in referenced_modules(&line.text) {
-                let fine = name == *module
-                    || COMMON.contains(&name.as_str())
-                    || allowed.contains(&name.as_str())
-                    || !ALLOWED.iter().any(|(r, _)| *r == name);
-                if !fine {
+            for other in referenced_siblings(module, &line.text) {
+                let (_, name) = other.split_once('/').expect("a crate and a module");
+                if !COMMON.contains(&other.as_str()) && !allowed.contains(&name) {
                     problems.push(format!(
                         "{}:{}: {module} imports {name}",
                         line.file.display(),
@@ -233,17 +252,47 @@ fn imports_follow_the_graph() {
 }
 
 #[test]
-fn sans_io_modules_perform_no_io() {
+fn only_the_server_runs_the_state_machines() {
+    let is_state_machine =
+        |name: &String| ["replica", "member", "disk_worker", "tree"].contains(&name.as_str());
+    let problems: Vec<String> = ALLOWED
+        .iter()
+        .filter(|(module, _)| module.starts_with("io/") && *module != "io/server")
+        .flat_map(|(module, _)| lines(module))
+        .filter(|line| referenced_modules(&line.text).iter().any(is_state_machine))
+        .map(|line| format!("{}:{}: this belongs in server", line.file.display(), line.number))
+        .collect();
+    assert_no_problems(&problems);
+}
+
+#[test]
+fn commands_do_not_import_each_other() {
+    let texts = texts_by_file("cli/commands");
+    let modules: BTreeSet<Vec<String>> = texts.keys().cloned().collect();
     let mut problems = Vec::new();
-    for module in SANS_IO {
-        for line in lines(module) {
-            for (word, instead) in IO_NAMES {
-                if line.text.contains(word) {
-                    let file = line.file.display();
-                    let n = line.number;
-                    problems.push(format!("{file}:{n}: {word} in {module}; {instead}"));
-                }
+    for (path, text) in &texts {
+        let Some(command) = path.get(1).filter(|name| !COMBINING_COMMANDS.contains(&name.as_str())) else {
+            continue;
+        };
+        // The older forms of `acl can` and `acl audit`.
+        if command == "doctor" && path.get(2).is_some_and(|file| file.starts_with("acl")) {
+            continue;
+        }
+        for other in imports(path, text, &modules) {
+            if other.get(1).is_some_and(|name| name != command) {
+                problems.push(format!("{} imports {}", path.join("::"), other.join("::")));
             }
+        }
+    }
+    assert_no_problems(&problems);
+}
+
+#[test]
+fn the_core_performs_no_io() {
+    let mut problems = Vec::new();
+    for line in lines("core") {
+        for (word, instead) in IO_NAMES.iter().filter(|(word, _)| line.text.contains(word)) {
+            problems.push(format!("{}:{}: {word} in the core; {instead}", line.file.display(), line.number));
         }
     }
     assert_no_problems(&problems);
@@ -252,7 +301,7 @@ fn sans_io_modules_perform_no_io() {
 #[test]
 fn only_disk_implementations_construct_synced() {
     let mut problems = Vec::new();
-    for (module, _) in ALLOWED.iter().filter(|(module, _)| !["disk", "os"].contains(module)) {
+    for (module, _) in ALLOWED.iter().filter(|(module, _)| !["core/disk", "io/os"].contains(module)) {
         for line in lines(module) {
             if line.text.contains("Synced::by_disk") {
                 problems.push(format!(
@@ -269,7 +318,7 @@ fn only_disk_implementations_construct_synced() {
 #[test]
 fn unsafe_code_is_confined_to_kerberos() {
     let mut problems = Vec::new();
-    for (module, _) in ALLOWED.iter().filter(|(module, _)| *module != "kerberos") {
+    for (module, _) in ALLOWED.iter().filter(|(module, _)| *module != "io/kerberos") {
         for line in lines(module) {
             let words = ["unsafe {", "unsafe fn", "unsafe impl", "allow(unsafe_code)"];
             if words.iter().any(|w| line.text.contains(w)) {
@@ -280,7 +329,7 @@ fn unsafe_code_is_confined_to_kerberos() {
     assert_no_problems(&problems);
 }
 
-/// `cli::output` escapes control characters. Writing directly to stdout or stderr would send them to the
+/// `common::output` escapes control characters. Writing directly to stdout or stderr would send them to the
 /// terminal unchanged.
 #[test]
 fn commands_print_through_the_output_module() {
@@ -291,7 +340,7 @@ fn commands_print_through_the_output_module() {
         let text = line.text.replace("io::stdout().is_terminal()", "");
         let is_exempt = module_of(&line.file).iter().any(|name| exempt.contains(&name.as_str()));
         if !is_exempt && ["io::stdout()", "io::stderr()", "eprint!("].iter().any(|raw| text.contains(raw)) {
-            problems.push(format!("{}:{}: print through cli::output", line.file.display(), line.number));
+            problems.push(format!("{}:{}: print through common::output", line.file.display(), line.number));
         }
     }
     assert_no_problems(&problems);
@@ -300,11 +349,13 @@ fn commands_print_through_the_output_module() {
 #[test]
 fn backup_and_recovery_do_not_print() {
     let words = ["print!(", "println!(", "stdout(", "stderr(", "on_terminal", "clap"];
-    let problems: Vec<String> = ["backup", "tool"]
+    let problems: Vec<String> = lines("cli/backup")
         .into_iter()
-        .flat_map(lines)
+        .filter(|line| !line.file.ends_with("notices.rs"))
         .filter(|line| words.iter().any(|word| line.text.contains(word)))
-        .map(|line| format!("{}:{}: return a value, and let cli print it", line.file.display(), line.number))
+        .map(|line| {
+            format!("{}:{}: return a value, and let the command print it", line.file.display(), line.number)
+        })
         .collect();
     assert_no_problems(&problems);
 }
@@ -326,9 +377,9 @@ fn make_test_runs_every_test_program() {
 
 #[test]
 fn only_the_core_loop_feeds_the_watchdog() {
-    let beats = lines("server").into_iter().filter(|line| line.text.contains("watchdog.beat("));
+    let beats = lines("io/server").into_iter().filter(|line| line.text.contains("watchdog.beat("));
     let files: Vec<_> = beats.map(|line| line.file).collect();
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
+    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/io/server");
     assert_eq!(files, [server.join("runtime/core_loop.rs")]);
 }
 
@@ -346,11 +397,12 @@ fn every_source_file_has_module_documentation() {
     assert_no_problems(&problems);
 }
 
-/// Returns the module path of a source file, relative to the crate root.
+/// Returns the module path of a source file, relative to the root of its crate.
 fn module_of(file: &Path) -> Vec<String> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let inside = file.strip_prefix(src).expect("a source file").with_extension("");
-    let mut path: Vec<String> = inside.iter().map(|part| part.to_string_lossy().into_owned()).collect();
+    let mut path: Vec<String> =
+        inside.iter().skip(1).map(|part| part.to_string_lossy().into_owned()).collect();
     path.pop_if(|last| last == "mod");
     path
 }
@@ -444,12 +496,15 @@ fn texts_by_file(module: &str) -> BTreeMap<Vec<String>, String> {
 #[test]
 fn files_have_no_import_cycles() {
     let mut problems = Vec::new();
-    for module in ACYCLIC {
+    for (module, _) in ALLOWED.iter().filter(|(module, _)| !CYCLIC.contains(module)) {
         let texts = texts_by_file(module);
         let modules: BTreeSet<Vec<String>> = texts.keys().cloned().collect();
         let graph: BTreeMap<_, _> =
             texts.iter().map(|(path, text)| (path.clone(), imports(path, text, &modules))).collect();
-        assert!(graph.values().any(|others| !others.is_empty()), "{module}: no imports were found");
+        assert!(
+            graph.len() == 1 || graph.values().any(|others| !others.is_empty()),
+            "{module}: no imports were found"
+        );
         let mut done = BTreeSet::new();
         problems.extend(graph.keys().filter_map(|path| find_cycle(path, &graph, &mut Vec::new(), &mut done)));
     }
@@ -461,9 +516,8 @@ fn files_have_no_import_cycles() {
 fn modules_have_no_import_cycles() {
     let mut graph = BTreeMap::new();
     for &(module, _) in ALLOWED {
-        let names = lines(module).into_iter().flat_map(|line| referenced_modules(&line.text));
-        let others = names.filter(|name| name != module).map(|name| vec![name]);
-        graph.insert(vec![module.to_owned()], others.collect());
+        let names = lines(module).into_iter().flat_map(|line| referenced_siblings(module, &line.text));
+        graph.insert(vec![module.to_owned()], names.map(|name| vec![name]).collect());
     }
     let mut done = BTreeSet::new();
     assert_eq!(graph.keys().find_map(|module| find_cycle(module, &graph, &mut Vec::new(), &mut done)), None);
@@ -475,7 +529,7 @@ fn parts_of_the_server_import_only_earlier_parts() {
         Some(part) => SERVER_PARTS.iter().position(|listed| listed == part).expect("a part in SERVER_PARTS"),
         None => SERVER_PARTS.len(),
     };
-    let texts = texts_by_file("server");
+    let texts = texts_by_file("io/server");
     let modules: BTreeSet<Vec<String>> = texts.keys().cloned().collect();
     let mut problems = Vec::new();
     for (path, text) in &texts {

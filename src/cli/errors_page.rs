@@ -15,7 +15,7 @@ const DAMAGE_REMEDY: &str =
 /// The messages that stop a server, by the module that produces them: a literal part of each, and the remedy.
 const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
     (
-        "storage/recover/mod",
+        "core/storage/recover/mod",
         &[
             (
                 "no valid snapshot",
@@ -26,7 +26,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
-        "storage/recover/replay",
+        "core/storage/recover/replay",
         &[
             ("transactions are missing or out of order", DAMAGE_REMEDY),
             ("part of the log is missing or corrupt", DAMAGE_REMEDY),
@@ -35,7 +35,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
-        "storage/epoch",
+        "core/storage/epoch",
         &[
             (
                 "but the last transaction",
@@ -51,7 +51,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
     ),
     ("storage/set_aside", &[("does not name a valid set of damaged files", DAMAGE_REMEDY)]),
     (
-        "storage/recover/check",
+        "core/storage/recover/check",
         &[
             (
                 "the replacement of this server's data was interrupted",
@@ -71,7 +71,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
-        "server/runtime/core_loop",
+        "io/server/runtime/core_loop",
         &[(
             "writes can no longer be made durable",
             "the line before it gives the cause; if that is the disk, repair it (see `dmesg`) and \
@@ -79,32 +79,32 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         )],
     ),
     (
-        "server/lifecycle/start",
+        "io/server/lifecycle/start",
         &[
             ("neither clientPort nor secureClientPort is set", "set one, such as clientPort=2181"),
             ("cannot start a thread", "raise the service's limit on tasks or memory"),
         ],
     ),
     (
-        "server/ensemble/setup",
+        "io/server/ensemble/setup",
         &[
             ("the file myid is missing", "create it in dataDir, with the N of this server's server.N line"),
             ("there is no line server.", "add the line, or correct myid"),
         ],
     ),
     (
-        "server/clients/ports",
+        "io/server/clients/ports",
         &[("cannot listen on", "free the port, or configure another port or an address of this machine")],
     ),
     (
-        "server/telemetry/scrape/port",
+        "io/server/telemetry/scrape/port",
         &[(
             "free the port, or set metricsProvider.",
             "stop the process that uses the metrics port, or choose another port",
         )],
     ),
     (
-        "server/admin/mod",
+        "io/server/admin/mod",
         &[
             ("cannot set up TLS for the admin server", "run `oxkeeper doctor tls`"),
             (
@@ -115,18 +115,18 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
-        "kerberos/acceptor_credentials",
+        "io/kerberos/acceptor_credentials",
         &[(
             "the Kerberos library cannot use the keytab",
             "check krb5.conf, and run `oxkeeper doctor keytab`",
         )],
     ),
     (
-        "server/admin/rescue",
+        "io/server/admin/rescue",
         &[("config: rescue.socket:", "choose a path in a directory that the server's user can write to")],
     ),
     (
-        "server/lifecycle/preflight",
+        "io/server/lifecycle/preflight",
         &[
             ("is not a directory", "choose another path"),
             ("config: audit.file:", "create the file's directory, and make the server's user its owner"),
@@ -134,15 +134,15 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
         ],
     ),
     (
-        "server/lifecycle/private_tmp",
+        "io/server/lifecycle/private_tmp",
         &[("private temporary directory", "move the data to /var/lib/oxkeeper")],
     ),
     (
-        "server/lifecycle/session_secrets",
+        "io/server/lifecycle/session_secrets",
         &[("config: sessionSecret.file:", "make the file readable, or correct it as the message says")],
     ),
     (
-        "server/lifecycle/warnings",
+        "io/server/lifecycle/warnings",
         &[(
             "(secrets.strictPermissions=true)",
             "other users can read files with secrets: run the commands in the message",

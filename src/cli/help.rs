@@ -49,7 +49,7 @@ mod tests {
     use clap::CommandFactory as _;
 
     use super::*;
-    use crate::cli::CommandLine;
+    use crate::CommandLine;
 
     /// Returns the visible subcommands of `parent` at any depth, each with the command line that invokes it.
     fn descendants<'a>(parent: &'a Command, path: &str) -> Vec<(String, &'a Command)> {

@@ -13,7 +13,6 @@ use crate::admin::Command as AdminCommand;
 use crate::admin::Word;
 use crate::config::keys;
 use crate::error::ExitCode;
-use crate::metrics::reference;
 use crate::server::admin::pages::Page;
 use clap::{Command, CommandFactory as _};
 use std::collections::BTreeSet;
@@ -48,7 +47,8 @@ fn offered() -> BTreeSet<String> {
         all.extend(command.names().iter().map(|name| format!("admin {method} {name}")));
     }
     all.extend(PAGES.iter().filter(|path| Page::of(path).is_some()).map(|path| format!("admin GET {path}")));
-    let page = reference::markdown();
+    // A test of the metrics keeps this page equal to their tables.
+    let page = include_str!("../../docs/reference/metrics.md");
     for row in page.lines().filter(|line| line.starts_with("| `")) {
         // A row has the name, type, labels and description: | `zk_uptime` | gauge | | description |
         let cells: Vec<&str> = row.split(['|', '`']).map(str::trim).filter(|cell| !cell.is_empty()).collect();

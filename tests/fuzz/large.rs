@@ -4,8 +4,8 @@
 //! The long inputs are truncated or invalid only at their very end, so that the decoder has to read all of
 //! them.
 
-use oxkeeper::jute::Writer;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::jute::Writer;
+use oxkeeper_core::proto::OpCode;
 
 const MEGABYTE: usize = 1_000_000;
 
@@ -30,8 +30,16 @@ pub fn inputs() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         ("results", "codes without an end", repeated(&[part(-1), vec![0; 4]].concat())),
         ("reply", "names that break off", [vec![0; 16], vector(&[0; 4])].concat()),
         ("reply", "identities that break off", [vec![0; 16], vector(&[0; 8])].concat()),
-        ("txn", "a close whose list breaks off", txn(oxkeeper::txn::kind::CLOSE_SESSION, &vector(&[0; 4]))),
-        ("txn", "a multi whose parts break off", txn(oxkeeper::txn::kind::MULTI, &vector(&close_part()))),
+        (
+            "txn",
+            "a close whose list breaks off",
+            txn(oxkeeper_core::txn::kind::CLOSE_SESSION, &vector(&[0; 4])),
+        ),
+        (
+            "txn",
+            "a multi whose parts break off",
+            txn(oxkeeper_core::txn::kind::MULTI, &vector(&close_part())),
+        ),
         ("connect", "a password of a megabyte", [vec![0; 24], repeated(&[1])].concat()),
         ("snapshot", "sessions that break off", snapshot(&vector(&[0; 12]))),
         ("snapshot", "an ACL table that breaks off", snapshot(&[vec![0; 4], vector(&[0; 12])].concat())),
@@ -82,7 +90,7 @@ fn bad_strings() -> Vec<u8> {
 }
 
 fn close_part() -> Vec<u8> {
-    [&oxkeeper::txn::kind::CLOSE_SESSION.to_be_bytes()[..], &[0; 4]].concat()
+    [&oxkeeper_core::txn::kind::CLOSE_SESSION.to_be_bytes()[..], &[0; 4]].concat()
 }
 
 fn txn(kind: i32, body: &[u8]) -> Vec<u8> {
@@ -90,12 +98,12 @@ fn txn(kind: i32, body: &[u8]) -> Vec<u8> {
 }
 
 fn snapshot(rest: &[u8]) -> Vec<u8> {
-    [&oxkeeper::storage::snapshot::header()[..], rest].concat()
+    [&oxkeeper_core::storage::snapshot::header()[..], rest].concat()
 }
 
 fn log() -> Vec<u8> {
-    let mut out = oxkeeper::storage::log::format::header().to_vec();
-    oxkeeper::storage::log::format::frame(&vec![1; MEGABYTE], &mut out);
+    let mut out = oxkeeper_core::storage::log::format::header().to_vec();
+    oxkeeper_core::storage::log::format::frame(&vec![1; MEGABYTE], &mut out);
     out[16] ^= 1;
     out
 }

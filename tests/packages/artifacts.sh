@@ -13,7 +13,7 @@ install_toolchain && cd "${DIST:-dist}" || exit 1
 resolves_main() {
     local tools=$compilers/bin/$TRIPLE address
     address=$("$tools-nm" --demangle "$work/bin/oxkeeper.debug" | awk '$3 == "oxkeeper::main" { print $1 }')
-    "$tools-addr2line" --inlines --exe="$work/bin/oxkeeper" "$address" | grep 'src/main\.rs:[1-9]'
+    "$tools-addr2line" --inlines --exe="$work/bin/oxkeeper" "$address" | grep 'src/cli/main\.rs:[1-9]'
 }
 
 holds 'the checksums match' sha256sum --check --strict SHA256SUMS

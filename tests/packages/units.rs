@@ -175,7 +175,7 @@ fn the_unit_matches_the_servers_timeouts_and_directories() {
     // The core loop wakes up once a second even when it is idle. The timeout must tolerate two lost watchdog
     // pings.
     assert!(seconds("WatchdogSec") >= 6);
-    let longest_stop_ms = oxkeeper::limits::DRAIN_MAX_MS + oxkeeper::limits::SHUTDOWN_DEADLINE_MS;
+    let longest_stop_ms = oxkeeper_core::limits::DRAIN_MAX_MS + oxkeeper::limits::SHUTDOWN_DEADLINE_MS;
     assert!(seconds("TimeoutStopSec") * 1000 > longest_stop_ms);
     let config = fs::read_to_string(root().join("../packaging/etc/zoo.cfg")).expect("zoo.cfg");
     for (key, directory) in [

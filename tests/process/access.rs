@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::{OpCode, Request, SetWatches, xid};
+use oxkeeper_core::proto::{OpCode, Request, SetWatches, xid};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 
 use crate::support::digest_md5::Answer;

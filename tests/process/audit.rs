@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use oxkeeper::audit::verify::verify;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{OpCode, Request};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{OpCode, Request};
 
 use crate::audit_script::{self, delete, expect, login, plain, set};
 use crate::support::raw_client::Wire;
@@ -125,10 +125,10 @@ fn hashes_are_right_even_if_openssl_has_no_provider() {
     let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
     let znode = format!("/{}", "x".repeat(5000));
     let create = audit_script::create(
-        oxkeeper::proto::CreateKind::Create,
+        oxkeeper_core::proto::CreateKind::Create,
         &znode,
         0,
-        vec![oxkeeper::types::Acl::open()],
+        vec![oxkeeper_core::types::Acl::open()],
     );
     expect(&mut wire, OpCode::Create, &create, Code::Ok);
     server.stop();
@@ -150,13 +150,13 @@ fn json_records_show_old_and_new_acls_and_denied_reads() {
     let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
     login(&mut wire, "bob:secret");
     let acl = |perms| {
-        let id = oxkeeper::types::Id::new("auth", "");
-        vec![oxkeeper::types::Acl { perms, id }]
+        let id = oxkeeper_core::types::Id::new("auth", "");
+        vec![oxkeeper_core::types::Acl { perms, id }]
     };
     expect(
         &mut wire,
         OpCode::Create,
-        &audit_script::create(oxkeeper::proto::CreateKind::Create, "/m", 0, acl(31)),
+        &audit_script::create(oxkeeper_core::proto::CreateKind::Create, "/m", 0, acl(31)),
         Code::Ok,
     );
     expect(

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use oxkeeper::audit::verify::verify;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 use rustix::process::Signal;
 use serde_json::Value;
 

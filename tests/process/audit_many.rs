@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use oxkeeper::audit::verify::verify;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, delete, plain, set};
 use crate::support::dirs::Dir;

@@ -12,14 +12,14 @@ use std::path::PathBuf;
 
 use oxkeeper::admin::console::action::{Action, END_SESSION, TRANSFER};
 use oxkeeper::admin::{Command, Word};
-use oxkeeper::auth::generate_digest;
-use oxkeeper::auth::rules::AdminRole;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::error::Code;
 use oxkeeper::os::signal::SignalRequest;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
 use oxkeeper::server::admin::rescue::Verb;
-use oxkeeper::types::{Acl, Id, ServerId, SessionId, perms};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::auth::rules::AdminRole;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, ServerId, SessionId, perms};
 use rustix::process::Signal;
 use serde_json::Value;
 

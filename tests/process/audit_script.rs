@@ -1,9 +1,9 @@
 //! The requests whose audit records the tests compare. The script covers each kind of write, both succeeding
 //! and failing.
 
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use crate::support::raw_client::Wire;
 

@@ -16,11 +16,11 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AuthSecret, CreateKind, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AuthSecret, CreateKind, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, plain};
 use crate::support::dirs::Dir;

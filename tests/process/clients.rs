@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::{OpCode, Request};
+use oxkeeper_core::proto::{OpCode, Request};
 
 use crate::support::raw_client::{Wire, create_record};
 use crate::support::server::{Server, Spec};

@@ -9,7 +9,7 @@ use std::io;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use crate::support::dirs::Dir;
 use crate::support::ox;

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use crate::support::raw_client::{Wire, set_record};
 use crate::support::{Server, Spec, ox, platform, ports};

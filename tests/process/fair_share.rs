@@ -6,11 +6,11 @@
 use std::net::Shutdown;
 use std::time::{Duration, Instant};
 
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AddWatchMode, AuthSecret, CreateKind, MultiOp, OpCode, Request, SetWatches};
-use oxkeeper::types::Acl;
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AddWatchMode, AuthSecret, CreateKind, MultiOp, OpCode, Request, SetWatches};
+use oxkeeper_core::types::Acl;
 use rustix::process::Signal;
 
 use crate::support::raw_client::{Wire, set_record};

@@ -12,8 +12,8 @@ use crate::support::dirs::Dir;
 use crate::support::raw_client::Wire;
 use crate::support::server::Spec;
 use crate::support::{ox, ports, process, skip};
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::OpCode;
 
 /// Generates a self-signed certificate with `openssl`, and writes it to one PEM file together with its key.
 fn store(home: &Dir) -> Result<PathBuf, String> {

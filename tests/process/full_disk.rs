@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use oxkeeper::error::Code;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::proto::OpCode;
-use oxkeeper::storage::names;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::storage::names;
 
 use crate::need;
 use crate::support::dirs::Dir;

@@ -6,11 +6,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use oxkeeper::jute::records::{read_acls, write_acls};
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::OpCode;
-use oxkeeper::types::java::java_iso8601;
-use oxkeeper::types::{Acl, Id};
+use oxkeeper_core::jute::records::{read_acls, write_acls};
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::types::java::java_iso8601;
+use oxkeeper_core::types::{Acl, Id};
 
 use crate::need;
 use crate::support::dirs::Dir;

@@ -1,10 +1,10 @@
 //! Sends requests that the core loop processes in several steps over a real connection.
 
-use oxkeeper::jute::Reader;
-use oxkeeper::jute::records::{read_stat, write_acls};
-use oxkeeper::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::Acl;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::jute::records::{read_stat, write_acls};
+use oxkeeper_core::limits::{OUTGOING_HARD, PARTS_AT_ONCE, READS_PER_PART};
+use oxkeeper_core::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::Acl;
 
 use crate::support::ox;
 use crate::support::raw_client::Wire;

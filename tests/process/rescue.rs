@@ -7,9 +7,9 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, OpCode};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{CreateKind, OpCode};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use crate::audit_script::{create, expect, login, set};
 use crate::need;

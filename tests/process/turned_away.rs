@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 use socket2::{Domain, Socket, Type};
 
 use crate::support::digest_md5::Answer;

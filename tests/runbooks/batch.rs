@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 use regex::bytes::Regex;
 
 use crate::Result;

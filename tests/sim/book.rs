@@ -11,9 +11,9 @@ use crate::heap::Time;
 use crate::history::{self, Log};
 use crate::leases::Failover;
 use crate::net::MemberIndex;
-use oxkeeper::config::quorum::{Ensemble, MemberKind as Part};
-use oxkeeper::types::ServerId;
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::config::quorum::{Ensemble, MemberKind as Part};
+use oxkeeper_core::types::ServerId;
+use oxkeeper_core::types::ServerRole;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the simulator knows about one member.

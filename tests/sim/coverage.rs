@@ -1,4 +1,4 @@
-//! Counts the runs in which each protective rule of `src/types/rule_counts.rs` triggers. Without the feature `mutants`, there
+//! Counts the runs in which each protective rule of `src/core/types/rule_counts.rs` triggers. Without the feature `mutants`, there
 //! are no marks and the table is empty.
 
 use crate::plan::Plan;
@@ -27,7 +27,7 @@ impl Coverage {
     /// Adds the run that this thread has just finished.
     pub fn add_run(&mut self) {
         #[cfg(feature = "mutants")]
-        for (rule, count) in oxkeeper::types::take_marks() {
+        for (rule, count) in oxkeeper_core::types::take_marks() {
             let (runs, total) = self.0.entry(rule).or_default();
             *runs += u64::from(count > 0);
             *total += count;

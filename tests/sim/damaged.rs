@@ -6,15 +6,15 @@
 
 use crate::heap::MS;
 use bytes::Bytes;
-use oxkeeper::config::Settings;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start_member};
-use oxkeeper::replica::{DiskDone, DiskOp, ReplicaConfig};
-use oxkeeper::storage::{Dirs, StorageRules};
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{LinkId, Zxid};
-use oxkeeper::zab::Proposal;
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start_member};
+use oxkeeper_core::replica::{DiskDone, DiskOp, ReplicaConfig};
+use oxkeeper_core::storage::{Dirs, StorageRules};
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{LinkId, Zxid};
+use oxkeeper_core::zab::Proposal;
 use std::path::Path;
 
 /// The number of transactions in the test log.
@@ -90,7 +90,7 @@ fn a_damaged_leader_log_does_not_make_a_learner_truncate() {
 #[cfg(feature = "mutants")]
 #[test]
 fn every_mutant_of_a_damaged_log_is_noticed() {
-    use oxkeeper::types::mutant;
+    use oxkeeper_core::types::mutant;
     mutant::here(Some("cut-at-damage"));
     let cut = refuses_to_truncate();
     mutant::here(Some("neighbours-behind-damage"));

@@ -9,7 +9,7 @@ use crate::last_copy::{run_each, run_seeds};
 use crate::net::{MemberIndex, Port};
 use crate::plan::{Disruption, Expect, Plan};
 use crate::silence::{AT, add, healthy, isolate};
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 
 /// Four voters can split into two pairs. The winner of one pair gives up after `peerSilenceMs`, and the election is repeated.
 const SPLIT_ELECTION: Time = SECOND;

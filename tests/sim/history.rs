@@ -10,9 +10,9 @@
 //!   transaction at a time.
 
 use bytes::Bytes;
-use oxkeeper::tree::{Changes, Tree, TreeConfig};
-use oxkeeper::txn::{self, Record, Txn};
-use oxkeeper::types::{Stat, Zxid};
+use oxkeeper_core::tree::{Changes, Tree, TreeConfig};
+use oxkeeper_core::txn::{self, Record, Txn};
+use oxkeeper_core::types::{Stat, Zxid};
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -285,7 +285,7 @@ pub fn dump(tree: &Tree, sessions: &HashMap<i64, i32>) -> String {
         for child in node.children() {
             open.push(if path == "/" { format!("/{child}") } else { format!("{path}/{child}") });
         }
-        if path != oxkeeper::tree::CONFIG_PATH {
+        if path != oxkeeper_core::tree::CONFIG_PATH {
             lines.push(format!("{path} {:?} {:?} {:?}\n", node.data(), node.persisted(), node.acl()));
         }
     }

@@ -9,7 +9,7 @@ use crate::heap::{MS, SECOND, Time};
 use crate::net::{MemberIndex, Port};
 use crate::plan::Plan;
 use crate::silence::{AT, add, isolate};
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 
 /// The time from the start of an incident to its main fault.
 const PRELUDE: Time = 4 * SECOND;

@@ -7,7 +7,7 @@
 use crate::outcome::env_number;
 use crate::plan::Plan;
 use crate::runs::{report, run};
-use oxkeeper::zab::leader::LagLimits;
+use oxkeeper_core::zab::leader::LagLimits;
 
 /// The leader may queue almost nothing in memory for a learner. It therefore keeps sending ranges of the log
 /// until no new write has arrived during a round.

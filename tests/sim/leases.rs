@@ -2,7 +2,7 @@
 
 use crate::net::MemberIndex;
 use crate::plan::Shape;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 
 /// The settings of one member, in the order in which the manual's steps turn leases off.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -8,7 +8,7 @@ use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::{run_each, scripted};
 use crate::plan::{Expect, Plan};
 use crate::silence::add;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 
 /// What happens to a member's files while it is stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -10,7 +10,7 @@ use crate::plan::Plan;
 use crate::proofs::{self, Proof};
 use crate::runs::{report, run};
 use crate::scenarios::{self, SEEDS, Scenario};
-use oxkeeper::types::mutant;
+use oxkeeper_core::types::mutant;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -13,7 +13,7 @@
 
 use crate::heap::{MS, Time};
 use bytes::Bytes;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The zero-based index of a member. The member's server id is the index plus one.

@@ -12,9 +12,9 @@ use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::leases::Leases;
 use crate::net::MemberIndex;
-use oxkeeper::member::MemberConfig;
-use oxkeeper::types::random::SplitMix64;
-use oxkeeper::zab::leader::LagLimits;
+use oxkeeper_core::member::MemberConfig;
+use oxkeeper_core::types::random::SplitMix64;
+use oxkeeper_core::zab::leader::LagLimits;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -125,7 +125,7 @@ pub fn run_all(seeds: std::ops::Range<u64>, coverage: &Mutex<Coverage>) -> Resul
 fn enable_requested_mutant() {
     #[cfg(feature = "mutants")]
     if let Ok(defect) = std::env::var("OXKEEPER_SIM_MUTANT") {
-        oxkeeper::types::mutant::everywhere(defect);
+        oxkeeper_core::types::mutant::everywhere(defect);
     }
 }
 

@@ -9,7 +9,7 @@ use crate::net::{MemberIndex, Port};
 use crate::outcome::{Summary, env_number};
 use crate::plan::{Expect, Plan};
 use crate::runs::{report, run};
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 use std::ops::Range;
 
 const FIRST_SITE: Range<MemberIndex> = 0..3;

@@ -3,7 +3,7 @@
 //! The disk may keep all of the operations, none of them, all but one or two, or only one or two. In
 //! addition, each write may be torn, either at selected byte offsets or at sector boundaries.
 
-use oxkeeper::disk::media::{Fate, FsOp, Media, SECTOR, Tear};
+use oxkeeper_core::disk::media::{Fate, FsOp, Media, SECTOR, Tear};
 
 /// Returns the outcomes to try for the operations that are pending now. Each outcome assigns one `Fate` to
 /// each operation.

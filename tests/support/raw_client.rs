@@ -12,9 +12,9 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{ConnectResponse, OpCode, Request};
-use oxkeeper::types::Acl;
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{ConnectResponse, OpCode, Request};
+use oxkeeper_core::types::Acl;
 
 /// The xid that is reserved for `addauth` requests and their replies.
 pub const AUTH_XID: i32 = -4;

@@ -1,4 +1,4 @@
-//! Reads the crate's production code, for the tests that search it.
+//! Reads the production code, for the tests that search it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ pub struct Line {
     pub text: String,
 }
 
-/// The production code of a module: all lines except comments and test modules.
+/// The production code of a crate or a module, such as `core/zab`: all lines except comments and test modules.
 pub fn lines(module: &str) -> Vec<Line> {
     let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut files = Vec::new();
@@ -70,7 +70,11 @@ pub fn declared_module(code: &str) -> Option<&str> {
 /// Returns the paths, without extension, of the test modules that `file` declares.
 pub fn test_modules(file: &Path, text: &str) -> Vec<PathBuf> {
     let folder = file.parent().expect("a folder");
-    let children = if file.ends_with("mod.rs") { folder.to_owned() } else { file.with_extension("") };
+    let children = if file.ends_with("mod.rs") || file.ends_with("lib.rs") {
+        folder.to_owned()
+    } else {
+        file.with_extension("")
+    };
     let mut found = Vec::new();
     for item in text.split("#[cfg(test)]\n").skip(1) {
         let line = item.lines().next().unwrap_or_default().trim_start();

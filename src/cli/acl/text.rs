@@ -1,6 +1,6 @@
 //! Formats ACLs as text, both for display and for commands that an operator can paste into a shell.
 
-use crate::cli::common::error::sanitize;
+use crate::common::error::sanitize;
 use crate::types::{Acl, perms};
 
 /// A permission bit, with its letter, its name and a description of what it allows.
@@ -46,7 +46,7 @@ pub(crate) fn set_acl_argument(list: &[Acl]) -> Option<String> {
     let text = list.iter().map(entry).collect::<Vec<_>>().join(",");
     let is_printable =
         !text.contains(crate::types::text::is_control) && list.iter().all(|a| a.id.scheme != "digest");
-    let (parsed, complaints) = crate::cli::acl::syntax::parse(&text);
+    let (parsed, complaints) = crate::acl::syntax::parse(&text);
     (is_printable && parsed == list && complaints.is_empty()).then_some(text)
 }
 

@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 
 use super::damage;
 use super::point::{self, PointSpec, Position, parse_time};
-use crate::cli::backup::archive::daily::{DailyArchive, IN_PROGRESS_MARKER};
-use crate::cli::backup::archive::manifest::{FOLDER, MANIFEST};
-use crate::cli::backup::archive::open::open_partial;
-use crate::cli::backup::archive::{Archive, folder, source};
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::daily::{DailyArchive, IN_PROGRESS_MARKER};
+use crate::backup::archive::manifest::{FOLDER, MANIFEST};
+use crate::backup::archive::open::open_partial;
+use crate::backup::archive::{Archive, folder, source};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::progress::Progress;
 use crate::os::disk::RealDisk;
 
 /// The archives that a path on the command line stands for.

@@ -12,8 +12,8 @@
 
 use super::archive::Archive;
 use super::archive::verify::log_file;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::progress::Progress;
+use crate::common::error::{CommandError, sanitize};
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::storage::log::walk::walk;
 use crate::txn::{Change, Txn, TxnHeader, kind};

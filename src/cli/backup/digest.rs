@@ -6,7 +6,7 @@
 //! ZooKeeper records wrong digests in two known cases. A difference counts only if neither can explain it.
 
 use super::point_in_time::{ReplayRange, for_each_znode};
-use crate::cli::common::progress::Progress;
+use crate::common::progress::Progress;
 use crate::disk::{Disk, DiskFile as _};
 use crate::os::memory;
 use crate::storage::StorageError;

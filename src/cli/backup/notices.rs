@@ -1,14 +1,14 @@
-//! Prints what [`crate::cli::backup`] reports while it opens an archive or brings znodes back.
+//! Prints what [`crate::backup`] reports while it opens an archive or brings znodes back.
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::backup::archive::manifest::MANIFEST;
-use crate::cli::backup::choice::Candidates;
-use crate::cli::backup::live::event::RecreateCounts;
-use crate::cli::backup::live::event::{Event, EventSink};
-use crate::cli::backup::live::recreate::remedy;
-use crate::cli::common::error::sanitize;
-use crate::cli::common::output::counted;
+use crate::backup::archive::manifest::MANIFEST;
+use crate::backup::choice::Candidates;
+use crate::backup::live::event::RecreateCounts;
+use crate::backup::live::event::{Event, EventSink};
+use crate::backup::live::recreate::remedy;
+use crate::common::error::sanitize;
+use crate::common::output::counted;
 use crate::error::Code;
 use crate::os::disk::RealDisk;
 use crate::types::Zxid;

@@ -8,11 +8,11 @@
 //! * A time is refused if the archive may be missing transactions from before that time. This is the case for
 //!   a time after the last run of the backup, and for a time in a gap between two logs.
 
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::archive::manifest::{LogMember, Manifest, SnapshotMember, parse_zxid};
-use crate::cli::backup::archive::verify::{log_file, snapshot_file};
-use crate::cli::backup::point_in_time::ReplayRange;
-use crate::cli::common::error::{CommandError, sanitize};
+use crate::backup::archive::Archive;
+use crate::backup::archive::manifest::{LogMember, Manifest, SnapshotMember, parse_zxid};
+use crate::backup::archive::verify::{log_file, snapshot_file};
+use crate::backup::point_in_time::ReplayRange;
+use crate::common::error::{CommandError, sanitize};
 use crate::disk::Disk;
 use crate::storage::StorageError;
 use crate::storage::log::follows;

@@ -12,8 +12,8 @@
 //! * The rebuilt znodes are identical to those that a server would have, because the same code applies the
 //!   same transactions.
 
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::storage::log::coverage::logs_to_replay;
 use crate::storage::log::walk::walk;

@@ -2,11 +2,11 @@
 //!
 //! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
 
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, counted};
-use crate::cli::ensemble::connection::ConnectionArgs;
-use crate::cli::ensemble::tree_args::{TreeArgs, VisitedZnode};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, counted};
+use crate::ensemble::connection::ConnectionArgs;
+use crate::ensemble::tree_args::{TreeArgs, VisitedZnode};
 use crate::types::usage::{is_near_max_buffer, list_reply_bytes};
 use crate::types::{Usage, path};
 use clap::Args;
@@ -43,7 +43,7 @@ pub(crate) struct DuArgs {
     #[arg(long)]
     json: bool,
     /// Set a system property of ZooKeeper's Java client
-    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::cli::ensemble::connection::HEADING)]
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::ensemble::connection::HEADING)]
     property: Vec<String>,
     /// The tree to measure.
     #[command(flatten)]

@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::cli::common::exit::ExitStatus;
+use crate::common::exit::ExitStatus;
 use clap::{Args, Command, Subcommand};
 use clap_complete::{Shell, generate_to};
 use clap_mangen::Man;

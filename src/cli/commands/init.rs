@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::cli::common::output;
-use crate::cli::common::owner::act_as_owner;
+use crate::common::output;
+use crate::common::owner::act_as_owner;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
@@ -27,8 +27,8 @@ use crate::storage::recover::{history_metadata_files, lock_dirs};
 use crate::storage::replaced::last_copy;
 use crate::storage::{Dirs, StorageError};
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::OnDisk;
+use crate::common::exit::ExitStatus;
+use crate::host::configuration::OnDisk;
 
 /// Prepare the data directories of a new server
 #[derive(Debug, Clone, Args)]

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::ensemble::rescue_socket::{self, RescueSocketError};
+use crate::common::exit::ExitStatus;
+use crate::ensemble::rescue_socket::{self, RescueSocketError};
 use crate::limits::{HEARTBEAT_TIMEOUT_MS, RESCUE_TIMEOUT_MS, SWITCH_TIMEOUT_MS};
 use crate::zab::sites::{Promotion, PromotionReport, PromotionVerdict, SiteState};
 

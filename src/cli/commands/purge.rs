@@ -14,9 +14,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output;
-use crate::cli::common::owner::act_as_owner;
+use crate::common::exit::ExitStatus;
+use crate::common::output;
+use crate::common::owner::act_as_owner;
 use crate::os::disk::RealDisk;
 use crate::os::zone::{self, LocalTime};
 use crate::storage::purge::{MIN_KEPT, outdated, remove_all};

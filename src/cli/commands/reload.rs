@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
-use crate::cli::common::exit::ExitStatus;
+use crate::common::exit::ExitStatus;
 use crate::control::reload_socket::{self, ReloadMode, ReloadVerdict};
 
 /// Make a running server read its configuration, certificates and keytab again

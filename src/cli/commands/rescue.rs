@@ -5,8 +5,8 @@
 
 use clap::Args;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::ensemble::rescue_socket::{ANSWER_TIMEOUT, SocketArgs, print};
+use crate::common::exit::ExitStatus;
+use crate::ensemble::rescue_socket::{ANSWER_TIMEOUT, SocketArgs, print};
 
 const OUTCOME_UNKNOWN: &str = "The session may have been given super user rights for the requested time: check the server's log. \
      To revoke them, close the session's connection.";

@@ -6,8 +6,8 @@
 
 use clap::Args;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::ensemble::rescue_socket::{ANSWER_TIMEOUT, SocketArgs, print};
+use crate::common::exit::ExitStatus;
+use crate::ensemble::rescue_socket::{ANSWER_TIMEOUT, SocketArgs, print};
 
 const OUTCOME_UNKNOWN: &str =
     "Leadership may have been transferred. Run oxkeeper status --ensemble to see which member is the leader.";

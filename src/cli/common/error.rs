@@ -3,8 +3,8 @@
 //! Each message should say where the problem is, what caused it and how to fix it. Untrusted text must be
 //! escaped with [`sanitize`] before it goes into a message.
 
-use crate::cli::common::exit::ExitStatus;
 use crate::client::ClientError;
+use crate::common::exit::ExitStatus;
 use crate::error::Culprit;
 use crate::limits::QUOTED_INPUT;
 use crate::storage::StorageError;

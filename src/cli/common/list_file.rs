@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use crate::cli::common::error::CommandError;
+use crate::common::error::CommandError;
 
 /// Maximum size of a list, in bytes. It has room for a plan with ten million paths.
 const LIST_BYTES: u64 = 1 << 30;

@@ -27,16 +27,16 @@ static CHARSET: OnceLock<Charset> = OnceLock::new();
 
 macro_rules! print {
     ($($argument:tt)+) => {
-        $crate::cli::common::output::print_text(&::std::format!($($argument)+), "")
+        $crate::common::output::print_text(&::std::format!($($argument)+), "")
     };
 }
 
 macro_rules! println {
     () => {
-        $crate::cli::common::output::print_text("", "\n")
+        $crate::common::output::print_text("", "\n")
     };
     ($($argument:tt)+) => {
-        $crate::cli::common::output::print_text(&::std::format!($($argument)+), "\n")
+        $crate::common::output::print_text(&::std::format!($($argument)+), "\n")
     };
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::cli::common::output::Destination;
+use crate::common::output::Destination;
 use crate::proto::OpCode;
 use crate::txn::{self, CreateTxn, Record, SubTxn, Txn, kind};
 use crate::types::Acl;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use clap::Args;
 
 use super::connection::{HEADING, read_settings};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::installed_config;
+use crate::common::exit::ExitStatus;
+use crate::host::configuration::installed_config;
 use crate::limits::{ACTION_TIMEOUT_MS, RESCUE_TIMEOUT_MS};
 
 /// Maximum number of bytes that a tool reads for one response from the rescue socket. The value has room for

@@ -10,17 +10,17 @@
 
 use super::connection::{ConnectionArgs, HEADING};
 use super::walking::{Walk, WalkOptions};
-use crate::cli::backup::archive::{CopyThrottle, open, verify};
-use crate::cli::backup::notices::announce_newest_archive;
-use crate::cli::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::output::warn_if_redundant;
-use crate::cli::common::progress::Progress;
-use crate::cli::host::configuration::installed_config;
-use crate::cli::host::directories::DataArgs;
+use crate::backup::archive::{CopyThrottle, open, verify};
+use crate::backup::notices::announce_newest_archive;
+use crate::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
 use crate::client::{Blocking, ClientError};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::output::warn_if_redundant;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::error::Code;
+use crate::host::configuration::installed_config;
+use crate::host::directories::DataArgs;
 use crate::os::disk::RealDisk;
 use crate::txn::snapshot::SnapshotNode;
 use crate::types::path::{self, is_at_or_below};

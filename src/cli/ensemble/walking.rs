@@ -8,9 +8,9 @@
 //! * A znode that is deleted during the walk is skipped.
 //! * A znode whose ACL denies access is counted, and never skipped silently.
 
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::WALK_AHEAD;
 use crate::client::{Blocking, Client, ClientError, pipeline};
+use crate::common::error::CommandError;
+use crate::common::limits::WALK_AHEAD;
 use crate::error::Code;
 use crate::types::{Acl, Stat};
 use bytes::Bytes;

@@ -6,8 +6,8 @@
 
 use super::configuration::{OnDisk, announce_installed_config, replacement_of_sample};
 use super::service::ServiceArgs;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::owner::stay_root;
+use crate::common::error::CommandError;
+use crate::common::owner::stay_root;
 use crate::config::{ConfigFileReader as _, Invocation, LoadRequest, load};
 use crate::storage::Dirs;
 use clap::Args;

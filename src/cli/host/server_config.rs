@@ -6,10 +6,10 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::cli::common::error::CommandError;
-use crate::cli::host::configuration::ConfigArgs;
+use crate::common::error::CommandError;
 use crate::config::jaas;
 use crate::config::{LoadedConfig, Settings, Severity};
+use crate::host::configuration::ConfigArgs;
 use crate::kerberos::keytab_of;
 use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
 

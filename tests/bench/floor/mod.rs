@@ -20,8 +20,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::rc::Rc;
 
-use oxkeeper::disk::{Disk, DiskFile};
 use oxkeeper::os::disk::RealDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
 use tokio::io::AsyncReadExt;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};

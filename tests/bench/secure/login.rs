@@ -7,11 +7,11 @@ use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use oxkeeper::auth::sasl::AuthRefusal;
 use oxkeeper::kerberos::digest_md5::CLIENTS;
 use oxkeeper::kerberos::initiator::{
     Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
 };
+use oxkeeper_core::auth::sasl::AuthRefusal;
 
 use super::environment::{HOST, SecureEnv};
 use crate::session::Session;

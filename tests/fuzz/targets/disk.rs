@@ -3,9 +3,9 @@
 //! Damaged files must cause an error message, never a panic. A start that is refused must not change anything
 //! on the disk.
 
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::storage::Dirs;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::storage::Dirs;
 use std::path::{Path, PathBuf};
 
 fn dirs() -> Dirs {
@@ -36,9 +36,9 @@ fn at(name: &str) -> PathBuf {
 /// entries.
 pub mod log {
     use super::{at, disk};
-    use oxkeeper::storage::log::format;
-    use oxkeeper::storage::log::read::SegmentReader;
-    use oxkeeper::txn;
+    use oxkeeper_core::storage::log::format;
+    use oxkeeper_core::storage::log::read::SegmentReader;
+    use oxkeeper_core::txn;
 
     /// Returns the readable entries and the offset at which reading stopped.
     fn read(bytes: &[u8]) -> (Vec<Vec<u8>>, u64) {
@@ -88,12 +88,12 @@ pub mod log {
 /// back.
 pub mod snapshot {
     use super::{at, disk};
-    use oxkeeper::config::settings::Compression;
-    use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::storage::snapshot::{GZIP_MAGIC, SNAPPY_MAGIC, read_snapshot};
-    use oxkeeper::storage::{SnapshotFile, SnapshotInfo, SnapshotVisitor, SnapshotWriter};
-    use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
-    use oxkeeper::types::{StatPersisted, Zxid};
+    use oxkeeper_core::config::settings::Compression;
+    use oxkeeper_core::disk::mem::MemDisk;
+    use oxkeeper_core::storage::snapshot::{GZIP_MAGIC, SNAPPY_MAGIC, read_snapshot};
+    use oxkeeper_core::storage::{SnapshotFile, SnapshotInfo, SnapshotVisitor, SnapshotWriter};
+    use oxkeeper_core::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
+    use oxkeeper_core::types::{StatPersisted, Zxid};
 
     #[derive(Default, PartialEq, Debug)]
     struct Collected {
@@ -190,9 +190,9 @@ pub mod snapshot {
 /// `acceptedEpoch` and `currentEpoch.tmp`, separated by NUL bytes.
 pub mod epochs {
     use super::{at, disk};
-    use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::storage::Epochs;
-    use oxkeeper::types::Zxid;
+    use oxkeeper_core::disk::mem::MemDisk;
+    use oxkeeper_core::storage::Epochs;
+    use oxkeeper_core::types::Zxid;
 
     fn files(data: &[u8]) -> Option<(MemDisk, Zxid)> {
         let (zxid, rest) = data.split_first_chunk::<8>()?;
@@ -226,8 +226,8 @@ pub mod epochs {
 /// checksum, which the fuzzer cannot compute.
 pub mod marks {
     use super::{dirs, disk};
-    use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::storage::mark::{MarkFiles, MarkSet};
+    use oxkeeper_core::disk::mem::MemDisk;
+    use oxkeeper_core::storage::mark::{MarkFiles, MarkSet};
 
     fn load(copies: &[&[u8]]) -> (MemDisk, Option<MarkSet>) {
         let names = ["mark.0", "mark.1"].map(|n| dirs().oxkeeper().join(n));
@@ -267,13 +267,13 @@ pub mod marks {
 /// A whole data directory. Recovery runs twice and must give the same state both times.
 pub mod datadir {
     use super::{at, dirs, disk};
-    use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::disk_worker::start;
-    use oxkeeper::storage::StorageRules;
-    use oxkeeper::storage::log::format;
-    use oxkeeper::tree::TreeConfig;
-    use oxkeeper::txn;
-    use oxkeeper::types::Zxid;
+    use oxkeeper_core::disk::mem::MemDisk;
+    use oxkeeper_core::disk_worker::start;
+    use oxkeeper_core::storage::StorageRules;
+    use oxkeeper_core::storage::log::format;
+    use oxkeeper_core::tree::TreeConfig;
+    use oxkeeper_core::txn;
+    use oxkeeper_core::types::Zxid;
     use std::path::PathBuf;
 
     fn rules() -> StorageRules {
@@ -360,11 +360,11 @@ pub mod datadir {
 
 /// A backup. The input is used both as a tar archive and as the text of a manifest.
 pub mod archive {
-    use oxkeeper::cli::backup::archive::{CopyThrottle, Manifest, open, verify};
-    use oxkeeper::cli::common::error::CommandError;
-    use oxkeeper::cli::common::progress::Progress;
-    use oxkeeper::disk::mem::MemDisk;
-    use oxkeeper::disk::{Disk, DiskFile};
+    use oxkeeper_cli::backup::archive::{CopyThrottle, Manifest, open, verify};
+    use oxkeeper_cli::common::error::CommandError;
+    use oxkeeper_cli::common::progress::Progress;
+    use oxkeeper_core::disk::mem::MemDisk;
+    use oxkeeper_core::disk::{Disk, DiskFile};
     use std::path::Path;
 
     fn read(data: &[u8]) -> Result<Manifest, CommandError> {

@@ -62,11 +62,11 @@ pub mod kdcanswer {
 
 /// DIGEST-MD5. The input is used both as a client's response and as a server's challenge.
 pub mod digest {
-    use oxkeeper::config::Secret;
-    use oxkeeper::config::jaas::parse_jaas;
     use oxkeeper::kerberos::digest_md5::{
         CLIENTS, ClientStep, DigestClient, DigestConfig, DigestCredentials, DigestServer, DigestServerStep,
     };
+    use oxkeeper_core::config::Secret;
+    use oxkeeper_core::config::jaas::parse_jaas;
     use std::sync::Arc;
 
     const SECTION: &str =
@@ -119,7 +119,7 @@ pub mod digest {
 
 /// A packet of the SASL exchange between two servers.
 pub mod authpacket {
-    use oxkeeper::peer_proto::auth_packet::{AuthPacket, Decoded};
+    use oxkeeper_core::peer_proto::auth_packet::{AuthPacket, Decoded};
 
     pub fn decode(data: &[u8]) -> bool {
         matches!(AuthPacket::decode(data), Ok(Decoded::Packet(..)))

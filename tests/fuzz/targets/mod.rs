@@ -32,10 +32,10 @@ pub struct Target {
 const RESERVE: usize = 64 << 10;
 
 /// The reserve for targets that read files through a few fixed-size buffers.
-const BUFFERS: usize = 3 * oxkeeper::limits::STORAGE_READ_BUFFER;
+const BUFFERS: usize = 3 * oxkeeper_core::limits::STORAGE_READ_BUFFER;
 
 /// The reserve for compiling the regular expressions of a few name rules.
-const PATTERNS: usize = 32 * oxkeeper::limits::NAME_PATTERN_BYTES;
+const PATTERNS: usize = 32 * oxkeeper_core::limits::NAME_PATTERN_BYTES;
 
 macro_rules! targets {
     ($($module:ident :: $name:ident $refused:literal $taken:literal $reserve:expr;)*) => {

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 /// A stream of packets between a leader and a learner. The first byte of the input is the chunk size.
 pub mod packet {
     use super::BytesMut;
-    use oxkeeper::peer_proto::{BadPacket, Packet};
+    use oxkeeper_core::peer_proto::{BadPacket, Packet};
 
     const LIMIT: usize = 300;
 
@@ -58,8 +58,10 @@ pub mod packet {
 /// The payload of a packet. The input is tried as each kind of payload.
 pub mod payload {
     use super::Bytes;
-    use oxkeeper::peer_proto::payload::{decode_designated, decode_number, encode_designated, encode_number};
-    use oxkeeper::peer_proto::{Activation, ForwardedRequest, LearnerInfo, Revalidation, Touch};
+    use oxkeeper_core::peer_proto::payload::{
+        decode_designated, decode_number, encode_designated, encode_number,
+    };
+    use oxkeeper_core::peer_proto::{Activation, ForwardedRequest, LearnerInfo, Revalidation, Touch};
 
     pub fn decode(data: &[u8]) -> bool {
         Touch::decode_list(&Bytes::copy_from_slice(data)).is_ok_and(|list| !list.is_empty())
@@ -96,7 +98,7 @@ pub mod payload {
 
 /// An election notification or heartbeat.
 pub mod notification {
-    use oxkeeper::peer_proto::{Heartbeat, Notification};
+    use oxkeeper_core::peer_proto::{Heartbeat, Notification};
 
     pub fn decode(data: &[u8]) -> bool {
         Heartbeat::decode(data).is_some() || matches!(Notification::decode(data), Ok(Some(_)))
@@ -122,7 +124,7 @@ pub mod notification {
 
 /// The first message of an election connection.
 pub mod initial {
-    use oxkeeper::peer_proto::{InitialDecoded, InitialMessage, InitialProtocol};
+    use oxkeeper_core::peer_proto::{InitialDecoded, InitialMessage, InitialProtocol};
 
     pub fn decode(data: &[u8]) -> bool {
         matches!(InitialMessage::decode(data), Ok(InitialDecoded::Initial(..)))
@@ -160,7 +162,7 @@ pub mod initial {
 
 /// An ensemble configuration in the text form that members exchange.
 pub mod configtext {
-    use oxkeeper::config::quorum::Ensemble;
+    use oxkeeper_core::config::quorum::Ensemble;
 
     fn read(text: &str) -> Result<Ensemble, String> {
         Ensemble::parse(text, true).map_err(|fault| fault.message)

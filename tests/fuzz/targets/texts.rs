@@ -2,9 +2,9 @@
 
 /// Strings that clients send: paths, ACL schemes and ids, and digest credentials.
 pub mod names {
-    use oxkeeper::auth::Providers;
-    use oxkeeper::config::settings::DigestAlgorithm;
-    use oxkeeper::types::path;
+    use oxkeeper_core::auth::Providers;
+    use oxkeeper_core::config::settings::DigestAlgorithm;
+    use oxkeeper_core::types::path;
 
     fn providers() -> Providers {
         Providers { digest: Some(DigestAlgorithm::Sha1), x509: true, sasl: true, ..Default::default() }
@@ -47,8 +47,8 @@ pub mod names {
 
 /// A Kerberos principal name, parsed and then mapped with typical `auth_to_local` rules.
 pub mod principals {
-    use oxkeeper::auth::names::{NamePolicy, Principal};
-    use oxkeeper::config::settings::AuthSettings;
+    use oxkeeper_core::auth::names::{NamePolicy, Principal};
+    use oxkeeper_core::config::settings::AuthSettings;
 
     const RULES: &str = r"RULE:[2:$1@$0](nn@R)s/.*/hdfs/ RULE:[1:$1.$0]([a-m].*)s/(.)\.R/$1$1/g/L DEFAULT";
 
@@ -82,8 +82,8 @@ pub mod principals {
 
 /// A list of `auth_to_local` rules.
 pub mod rules {
-    use oxkeeper::auth::names::NamePolicy;
-    use oxkeeper::config::settings::AuthSettings;
+    use oxkeeper_core::auth::names::NamePolicy;
+    use oxkeeper_core::config::settings::AuthSettings;
 
     fn policy(data: &[u8]) -> Option<NamePolicy> {
         let auth = AuthSettings {
@@ -111,7 +111,7 @@ pub mod rules {
 /// A four-letter word, followed by a comma-separated whitelist.
 pub mod words {
     use oxkeeper::admin::{Whitelist, Word};
-    use oxkeeper::config::settings::FourLw;
+    use oxkeeper_core::config::settings::FourLw;
 
     fn read(data: &[u8]) -> Option<(Option<Word>, FourLw)> {
         let (first, list) = data.split_first_chunk::<4>()?;
@@ -160,8 +160,8 @@ pub mod servers {
 
 /// The value of a `server.N` line, and a dynamic configuration.
 pub mod members {
-    use oxkeeper::config::quorum::{ConfiguredMember, Ensemble, parse_member, version_of_file_name};
-    use oxkeeper::config::{ConfigLocation, Findings};
+    use oxkeeper_core::config::quorum::{ConfiguredMember, Ensemble, parse_member, version_of_file_name};
+    use oxkeeper_core::config::{ConfigLocation, Findings};
 
     pub fn decode(data: &[u8]) -> bool {
         let text = String::from_utf8_lossy(data);
@@ -206,8 +206,8 @@ pub mod members {
 
 /// Input to `oxkeeper shell`. The text is tried as a command line, as an ACL, and as the program's arguments.
 pub mod command {
-    use oxkeeper::cli::acl::syntax;
-    use oxkeeper::cli::commands::shell::{parse_arguments, parse_line};
+    use oxkeeper_cli::acl::syntax;
+    use oxkeeper_cli::commands::shell::{parse_arguments, parse_line};
 
     pub fn decode(data: &[u8]) -> bool {
         let text = String::from_utf8_lossy(data);
@@ -240,7 +240,7 @@ pub mod command {
 
 /// A properties file.
 pub mod properties {
-    use oxkeeper::config::properties::parse_properties;
+    use oxkeeper_core::config::properties::parse_properties;
 
     pub fn decode(data: &[u8]) -> bool {
         parse_properties(data).is_ok()
@@ -263,14 +263,14 @@ pub mod properties {
             return;
         }
         let back = parse_properties(again.as_bytes()).expect("escapes are properties");
-        let pair = |e: &oxkeeper::config::properties::PropertyEntry| (e.key.clone(), e.value.clone());
+        let pair = |e: &oxkeeper_core::config::properties::PropertyEntry| (e.key.clone(), e.value.clone());
         assert_eq!(back.iter().map(pair).collect::<Vec<_>>(), entries.iter().map(pair).collect::<Vec<_>>());
     }
 }
 
 /// Text that is parsed both as a line of JVM flags and as a `java.env` file.
 pub mod flags {
-    use oxkeeper::config::{flags, shell};
+    use oxkeeper_core::config::{flags, shell};
 
     fn home(name: &str) -> Option<String> {
         (name == "H").then(|| "home".to_owned())
@@ -297,7 +297,7 @@ pub mod flags {
 
 /// A JAAS file.
 pub mod jaas {
-    use oxkeeper::config::jaas::parse_jaas;
+    use oxkeeper_core::config::jaas::parse_jaas;
 
     fn home(name: &str) -> Option<String> {
         (name == "user.home").then(|| "/home".to_owned())
@@ -318,7 +318,7 @@ pub mod jaas {
 /// The contents of `zoo.cfg`, `java.env`, a JAAS file and a dynamic configuration file, separated by NUL
 /// bytes.
 pub mod config {
-    use oxkeeper::config::{ConfigFileReader, LoadRequest, LoadedConfig, load};
+    use oxkeeper_core::config::{ConfigFileReader, LoadRequest, LoadedConfig, load};
     use std::path::Path;
 
     struct Joined<'a>(Vec<&'a [u8]>);

@@ -1,7 +1,7 @@
 //! Fuzz targets for the key stores that operators install and the certificates that peers present.
 
-use oxkeeper::config::Secret;
 use oxkeeper::tls::store;
+use oxkeeper_core::config::Secret;
 
 /// The password of the stores in the corpus.
 const PASSWORD: &str = "changeit";

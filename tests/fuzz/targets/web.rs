@@ -3,14 +3,14 @@
 /// A request target (`path?query`) on the first line, followed by header lines. Covers the parsing of the
 /// target and the authentication of the caller.
 pub mod http {
-    use oxkeeper::auth::Providers;
-    use oxkeeper::config::ConfiguredId;
-    use oxkeeper::config::settings::DigestAlgorithm;
-    use oxkeeper::config::settings::{AdminAuth, Settings};
     use oxkeeper::limits::HTTP_PARAMETERS;
     use oxkeeper::net::http::target::{self, RequestTarget};
     use oxkeeper::net::http::{Body, HeaderMap, HeaderName, HeaderValue, HttpRequest, Method};
     use oxkeeper::server::admin::identity::Authenticator;
+    use oxkeeper_core::auth::Providers;
+    use oxkeeper_core::config::ConfiguredId;
+    use oxkeeper_core::config::settings::DigestAlgorithm;
+    use oxkeeper_core::config::settings::{AdminAuth, Settings};
 
     /// A configured reader whose password no input can contain.
     const READER: &str = "digest:nobody:bm90IGEgaGFzaCBvZiBhbnl0aGluZw==";

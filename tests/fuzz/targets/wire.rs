@@ -19,7 +19,7 @@ fn check_round_trip<T: PartialEq + Debug>(data: &[u8], value: T, again: impl Fn(
 /// The connect request and the connect response.
 pub mod connect {
     use super::check_round_trip;
-    use oxkeeper::proto::{ConnectRequest, ConnectResponse};
+    use oxkeeper_core::proto::{ConnectRequest, ConnectResponse};
 
     pub fn decode(data: &[u8]) -> bool {
         ConnectRequest::decode(data).is_ok() | ConnectResponse::decode(data).is_ok()
@@ -128,8 +128,8 @@ pub mod frames {
 /// A request frame: the header, followed by the record for its op code.
 pub mod request {
     use super::check_round_trip;
-    use oxkeeper::jute::Reader;
-    use oxkeeper::proto::{OpCode, Request, RequestHeader};
+    use oxkeeper_core::jute::Reader;
+    use oxkeeper_core::proto::{OpCode, Request, RequestHeader};
 
     fn read(data: &[u8]) -> Option<(OpCode, Request<'_>)> {
         let mut r = Reader::new(data);
@@ -170,9 +170,9 @@ pub mod reply {
     use super::check_round_trip;
     use bytes::Bytes;
     use oxkeeper::client::reply;
-    use oxkeeper::jute::records::{write_acls, write_stat};
-    use oxkeeper::jute::{Reader, Writer};
-    use oxkeeper::proto::{EventKind, ReplyHeader, WatcherEvent, event_frame};
+    use oxkeeper_core::jute::records::{write_acls, write_stat};
+    use oxkeeper_core::jute::{Reader, Writer};
+    use oxkeeper_core::proto::{EventKind, ReplyHeader, WatcherEvent, event_frame};
 
     pub fn decode(data: &[u8]) -> bool {
         let mut r = Reader::new(data);
@@ -274,10 +274,10 @@ pub mod reply {
 pub mod results {
     use super::check_round_trip;
     use oxkeeper::client::{OpResult, ReadResult, reply};
-    use oxkeeper::error::Code;
-    use oxkeeper::jute::Writer;
-    use oxkeeper::jute::records::write_stat;
-    use oxkeeper::proto::{MULTI_END, OpCode, write_multi_end, write_multi_header};
+    use oxkeeper_core::error::Code;
+    use oxkeeper_core::jute::Writer;
+    use oxkeeper_core::jute::records::write_stat;
+    use oxkeeper_core::proto::{MULTI_END, OpCode, write_multi_end, write_multi_header};
 
     pub fn decode(data: &[u8]) -> bool {
         reply::multi(data).is_ok() | reply::multi_read(data).is_ok()
@@ -355,7 +355,7 @@ pub mod results {
 /// A log entry or proposal.
 pub mod txn {
     use super::check_round_trip;
-    use oxkeeper::txn;
+    use oxkeeper_core::txn;
 
     pub fn decode(data: &[u8]) -> bool {
         txn::decode(data).is_ok()

@@ -15,9 +15,9 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use oxkeeper::error::Code;
-use oxkeeper::proto::{MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, perms};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, perms};
 
 use crate::need;
 use crate::support::dirs::Dir;

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::{LoadRequest, load};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::{LoadRequest, load};
 
 use super::OneFile;
 use crate::need;

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use oxkeeper::config::keys::{self, ConfigValueKind, Key, KeySupport};
-use oxkeeper::config::sources::ConfigFileReader;
-use oxkeeper::config::{LoadRequest, Severity, load};
+use oxkeeper_core::config::keys::{self, ConfigValueKind, Key, KeySupport};
+use oxkeeper_core::config::sources::ConfigFileReader;
+use oxkeeper_core::config::{LoadRequest, Severity, load};
 use support::dirs::Dir;
 use support::{Kind as Peer, java, process};
 

@@ -9,8 +9,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig, ClientError, EventType, Events};
-use oxkeeper::proto::AddWatchMode;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::proto::AddWatchMode;
+use oxkeeper_core::types::{Acl, CreateMode};
 use serde::Deserialize;
 
 use crate::support::cache;
@@ -137,7 +137,9 @@ impl ClientState {
             let open = [Acl::open()];
             let make = held.changer.client().create(&path, None, &open, CreateMode::Persistent);
             match held.changer.wait(make) {
-                Err(ClientError::Refused { code: oxkeeper::error::Code::NodeExists, .. }) | Ok(_) => Ok(()),
+                Err(ClientError::Refused { code: oxkeeper_core::error::Code::NodeExists, .. }) | Ok(_) => {
+                    Ok(())
+                }
                 Err(e) => Err(e),
             }
         });

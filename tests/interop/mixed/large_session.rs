@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::limits::PARTS_AT_ONCE;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::limits::PARTS_AT_ONCE;
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use crate::need;
 use crate::support::ensemble::group::SETTLE;

@@ -2,7 +2,7 @@
 //! pending at the same time. This test checks that an Oxkeeper follower tolerates that. It puts both
 //! operations in one multi, so that it does not depend on a race.
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use super::session::Session;
 use super::workload::{OK, PERSISTENT, create, multi, set};

@@ -8,9 +8,9 @@ use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use oxkeeper::jute::records::read_stat;
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{ConnectRequest, ConnectResponse, OpCode, ReplyHeader, Request};
+use oxkeeper_core::jute::records::read_stat;
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{ConnectRequest, ConnectResponse, OpCode, ReplyHeader, Request};
 
 /// A member that does not answer within this time is considered hung.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -4,9 +4,9 @@
 //! Each client pipelines requests on its own znode and tracks that znode's version, so it knows every reply
 //! in advance. The cell fails if a member hangs, reorders replies, or skips or repeats a write.
 
-use oxkeeper::error::Code;
-use oxkeeper::proto::{CreateKind, OpCode, Request, write_multi_end, write_multi_header};
-use oxkeeper::types::Acl;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{CreateKind, OpCode, Request, write_multi_end, write_multi_header};
+use oxkeeper_core::types::Acl;
 
 use super::session::{Expect, Session};
 use crate::support::ensemble::history::History;

@@ -216,7 +216,7 @@ fn every_defect_that_clients_can_see_is_found() {
     ];
     let mut missed = Vec::new();
     for name in SEEN_BY_CLIENTS {
-        assert!(oxkeeper::types::mutant::ALL.iter().any(|(n, _)| *n == name), "{name} is a defect");
+        assert!(oxkeeper_core::types::mutant::ALL.iter().any(|(n, _)| *n == name), "{name} is a defect");
         let profile = if name == "quota-ignored" { Profile::Quota } else { Profile::Full };
         let mut spec = rig::spec(profile);
         spec.env.push(("OXKEEPER_MUTANT".into(), name.into()));

@@ -1,7 +1,7 @@
 //! Compares the effect of the `multiRead.*` limits with ZooKeeper 3.9.7, which introduced them.
 
-use oxkeeper::error::Code;
-use oxkeeper::proto::{MultiOp, OpCode, Request};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{MultiOp, OpCode, Request};
 
 use crate::need;
 use crate::support::raw_client::Wire;

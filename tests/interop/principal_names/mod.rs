@@ -8,9 +8,9 @@ mod patterns;
 use crate::need;
 use crate::support;
 
-use oxkeeper::auth::names::{NamePolicy, Principal, SUPER};
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::config::settings::AuthSettings;
+use oxkeeper_core::auth::names::{NamePolicy, Principal, SUPER};
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::config::settings::AuthSettings;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;

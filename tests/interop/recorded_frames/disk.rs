@@ -3,19 +3,19 @@
 //! recorded.
 
 use crate::recorded_frames::golden::files;
-use oxkeeper::config::settings::Compression;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::disk_worker::start;
-use oxkeeper::storage::log::format;
-use oxkeeper::storage::log::read::SegmentReader;
-use oxkeeper::storage::names::{log_zxid, logs, snapshots};
-use oxkeeper::storage::snapshot::read_snapshot;
-use oxkeeper::storage::{Dirs, SnapshotVisitor, SnapshotWriter, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
-use oxkeeper::txn::{self, DIGEST_VERSION, Record, kind};
-use oxkeeper::types::{StatPersisted, Zxid};
+use oxkeeper_core::config::settings::Compression;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::disk_worker::start;
+use oxkeeper_core::storage::log::format;
+use oxkeeper_core::storage::log::read::SegmentReader;
+use oxkeeper_core::storage::names::{log_zxid, logs, snapshots};
+use oxkeeper_core::storage::snapshot::read_snapshot;
+use oxkeeper_core::storage::{Dirs, SnapshotVisitor, SnapshotWriter, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
+use oxkeeper_core::txn::{self, DIGEST_VERSION, Record, kind};
+use oxkeeper_core::types::{StatPersisted, Zxid};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -236,7 +236,7 @@ fn snapshots_of_java_are_read_as_java_lists_them_and_written_to_the_same_bytes()
     }
 }
 
-fn encode_snapshot(all: &Collected, info: &oxkeeper::storage::SnapshotInfo, path: &Path) -> Vec<u8> {
+fn encode_snapshot(all: &Collected, info: &oxkeeper_core::storage::SnapshotInfo, path: &Path) -> Vec<u8> {
     let disk = MemDisk::new();
     let folder = path.parent().expect("a folder");
     disk.create_dir_all(folder).expect("a folder");

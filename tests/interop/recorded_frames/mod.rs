@@ -24,8 +24,8 @@ fn every_op_code_has_a_recorded_request_and_reply() {
     let asked: BTreeSet<&str> = frames.iter().filter(|f| f.from_client).map(|f| f.name.as_str()).collect();
     let answered: BTreeSet<&str> =
         frames.iter().filter(|f| !f.from_client && f.err() == Some(0)).map(|f| f.name.as_str()).collect();
-    for op in oxkeeper::proto::OpCode::ALL {
-        use oxkeeper::proto::OpCode::{Check, CreateSession, DeleteContainer};
+    for op in oxkeeper_core::proto::OpCode::ALL {
+        use oxkeeper_core::proto::OpCode::{Check, CreateSession, DeleteContainer};
         let name = op.name();
         // Clients send `connect` instead of createSession. `check` succeeds only inside a multi, and
         // deleteContainer is internal to the server.

@@ -5,9 +5,11 @@
 
 use crate::recorded_frames::golden::files;
 use bytes::BytesMut;
-use oxkeeper::config::quorum::Ensemble;
-use oxkeeper::peer_proto::payload::{decode_designated, decode_number, encode_designated, encode_number};
-use oxkeeper::peer_proto::{
+use oxkeeper_core::config::quorum::Ensemble;
+use oxkeeper_core::peer_proto::payload::{
+    decode_designated, decode_number, encode_designated, encode_number,
+};
+use oxkeeper_core::peer_proto::{
     Activation, ForwardedRequest, InitialDecoded, InitialMessage, InitialProtocol, LearnerInfo, Notification,
     Packet, PacketKind, Revalidation, Touch,
 };

@@ -9,7 +9,7 @@ use crate::recorded_frames::golden::{Frame, recording};
 use crate::recorded_frames::replies;
 use crate::recorded_frames::show;
 use crate::support::{Server, Spec, ox};
-use oxkeeper::proto::{ConnectRequest, ConnectResponse};
+use oxkeeper_core::proto::{ConnectRequest, ConnectResponse};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

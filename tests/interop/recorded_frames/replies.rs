@@ -5,10 +5,10 @@ use crate::recorded_frames::golden::{Frame, frames};
 use crate::recorded_frames::show;
 use bytes::Bytes;
 use oxkeeper::client::{ClientError, OpResult, ReadResult, reply};
-use oxkeeper::error::Code;
-use oxkeeper::jute::records::{write_acls, write_stat};
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{
+use oxkeeper_core::error::Code;
+use oxkeeper_core::jute::records::{write_acls, write_stat};
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{
     ConnectResponse, EventKind, FrameBuilder, MULTI_END, MultiHeader, OpCode, ReplyHeader, WatcherEvent,
     error_reply, event_frame, write_multi_end, write_multi_header,
 };

@@ -3,8 +3,8 @@
 
 use crate::recorded_frames::golden::{Frame, frames};
 use crate::recorded_frames::show;
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::{ConnectRequest, FrameBuilder, OpCode, Request, RequestHeader};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::{ConnectRequest, FrameBuilder, OpCode, Request, RequestHeader};
 
 /// Replaces the null lists and strings that the protocol treats as empty with their empty forms.
 fn as_decoded(fields: &str) -> String {

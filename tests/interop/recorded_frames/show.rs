@@ -6,11 +6,11 @@
 use std::fmt::Write;
 
 use oxkeeper::client::{OpResult, ReadResult};
-use oxkeeper::proto::{
+use oxkeeper_core::proto::{
     AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, ReplyHeader, Request, SetWatches,
     WatcherEvent,
 };
-use oxkeeper::types::{Acl, Stat};
+use oxkeeper_core::types::{Acl, Stat};
 
 /// Formats bytes as quoted text, or as hex if any byte is not printable ASCII or is a quote or backslash.
 pub fn text(bytes: &[u8]) -> String {

@@ -1,9 +1,9 @@
 //! Tests groups, policies, `access.deny`, reloaded roles and wrong passwords.
 
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::OpCode;
 use rustix::process::Signal;
 
 use crate::admin::http::{Response, get, request, start};

@@ -1,7 +1,7 @@
 //! Tests the console actions that require the `operate` role: ending a session and transferring leadership.
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, SessionId};
+use oxkeeper_core::types::{Acl, CreateMode, SessionId};
 
 use crate::admin::console::digest;
 use crate::admin::http::{Response, get, request, start};

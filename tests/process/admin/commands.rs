@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use oxkeeper::admin::Command;
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 use serde_json::Value;
 
 use crate::admin::http::{Response, get, request, start};

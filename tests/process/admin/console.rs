@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 
 use crate::admin::commands::populate;
 use crate::admin::http::{get, request, start};
@@ -134,7 +134,7 @@ fn overview_lists_problems_first_with_their_remedies() {
 }
 
 pub fn digest(text: &str) -> String {
-    oxkeeper::auth::generate_digest(oxkeeper::config::settings::DigestAlgorithm::Sha1, text)
+    oxkeeper_core::auth::generate_digest(oxkeeper_core::config::settings::DigestAlgorithm::Sha1, text)
 }
 
 /// Starts a server on which `bob` and `eve` have the `read` role. Returns the server, its admin port and a

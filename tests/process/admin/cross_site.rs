@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use oxkeeper::admin::Command;
-use oxkeeper::auth::rules::AdminRole;
+use oxkeeper_core::auth::rules::AdminRole;
 
 use crate::admin::console::{Browser, digest};
 use crate::admin::http::{get, request, start};

@@ -1,7 +1,7 @@
 //! Tests that the console of any member shows the whole ensemble: members, problems, and live and ended
 //! sessions.
 
-use oxkeeper::types::SessionId;
+use oxkeeper_core::types::SessionId;
 
 use crate::admin::console::digest;
 use crate::admin::http::request;

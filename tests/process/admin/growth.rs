@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper::admin::Command;
 use oxkeeper::limits::{CONSOLE_DATA, HTTP_BODY_BYTES, HTTP_HEAD_BYTES};
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use crate::admin::http::{get, request, start};
 use crate::admin::snapshots::SUPER;

@@ -147,8 +147,9 @@ fn certificates_grant_the_role_of_their_subject() {
 
 #[test]
 fn passwords_grant_the_role_of_their_digest() {
-    let digest =
-        |text: &str| oxkeeper::auth::generate_digest(oxkeeper::config::settings::DigestAlgorithm::Sha1, text);
+    let digest = |text: &str| {
+        oxkeeper_core::auth::generate_digest(oxkeeper_core::config::settings::DigestAlgorithm::Sha1, text)
+    };
     let spec = Spec::new()
         .cfg(&format!("admin.auth.read.1=digest:{}", digest("bob:right")))
         .cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")));

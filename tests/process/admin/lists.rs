@@ -1,7 +1,7 @@
 //! Tests that the console paginates long lists and shows the usage of each limit.
 
 use oxkeeper::limits::CONSOLE_PAGE_ROWS;
-use oxkeeper::types::SessionId;
+use oxkeeper_core::types::SessionId;
 
 use crate::admin::http::{get, start};
 use crate::support::raw_client::Wire;

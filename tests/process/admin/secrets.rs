@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use oxkeeper::admin::{Command, Word};
-use oxkeeper::auth::rules::AdminRole;
 use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper_core::auth::rules::AdminRole;
 
 use crate::admin::console::digest;
 use crate::admin::http::{request, start};

@@ -2,7 +2,7 @@
 //! access control.
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 use serde_json::Value;
 
 use crate::admin::console::digest;
@@ -44,8 +44,8 @@ fn restore(port: u16, body: &[u8]) -> Response {
 /// The setting holds `user:base64(sha1(user:password))`.
 #[test]
 fn the_super_digest_is_that_of_the_password() {
-    use oxkeeper::auth::generate_digest;
-    use oxkeeper::config::settings::DigestAlgorithm;
+    use oxkeeper_core::auth::generate_digest;
+    use oxkeeper_core::config::settings::DigestAlgorithm;
     assert_eq!(
         SUPER.split_once('=').expect("a key").1,
         generate_digest(DigestAlgorithm::Sha1, "super:secret")

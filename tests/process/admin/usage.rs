@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use oxkeeper::proto::OpCode;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::types::random::SplitMix64;
 use serde_json::{Value, json};
 
 use crate::admin::http::{get, start};

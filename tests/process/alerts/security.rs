@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use super::lab::{Lab, Recording, group};
 use crate::support::dirs::Dir;

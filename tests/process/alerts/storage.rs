@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 use super::lab::{Lab, Recording, group};
 use crate::backup::{back_up, wait_for_sync_note};

@@ -2,8 +2,8 @@
 
 use oxkeeper::client::{Blocking, ClientConfig};
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::names;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::storage::names;
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;

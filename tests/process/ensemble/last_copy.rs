@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::rounds;
 use crate::support::Kind;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use oxkeeper::proto::{MultiOp, OpCode, Request};
+use oxkeeper_core::proto::{MultiOp, OpCode, Request};
 use rustix::process::Signal;
 
 use crate::support::ensemble::group::SETTLE;

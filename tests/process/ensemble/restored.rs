@@ -10,10 +10,10 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::time::Duration;
 
-use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
-use oxkeeper::proto::ConnectRequest;
-use oxkeeper::types::{Acl, CreateMode, Id, Stat};
+use oxkeeper_cli::ensemble::walking::{Walk, WalkOptions};
+use oxkeeper_core::proto::ConnectRequest;
+use oxkeeper_core::types::{Acl, CreateMode, Id, Stat};
 
 use super::second_site::wait_until;
 use crate::support::dirs::Dir;
@@ -270,7 +270,8 @@ fn copy_of_next_snapshot(group: &mut Group, to: &Path, zk: &Blocking) -> std::pa
     let created = group.wait_in_sync().unwrap_or_else(|why| panic!("{why}"));
     let folder = group.member(1).data_dir().join("version-2");
     let newest = || {
-        let snapshots = oxkeeper::storage::names::snapshots(&oxkeeper::os::disk::RealDisk::new(), &folder);
+        let snapshots =
+            oxkeeper_core::storage::names::snapshots(&oxkeeper::os::disk::RealDisk::new(), &folder);
         snapshots.expect("listed").into_iter().find(|snapshot| snapshot.zxid.0 >= created)
     };
     wait_until(group, "a snapshot", |_| {

@@ -8,8 +8,8 @@ use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::storage::StorageRules;
-use oxkeeper::types::{Acl, CreateMode, Generation, Zxid};
+use oxkeeper_core::storage::StorageRules;
+use oxkeeper_core::types::{Acl, CreateMode, Generation, Zxid};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 
 use super::wan::Wan;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::conflicts::{self, STRAY};
 use super::second_site::{self, site_members, wait_until};

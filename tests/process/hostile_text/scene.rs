@@ -4,11 +4,11 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::error::Code;
-use oxkeeper::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::{AuthSecret, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use super::{HOSTILE, ZNODE};
 use crate::audit_script::{expect, login};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, Id, SessionId, perms};
+use oxkeeper_core::types::{Acl, CreateMode, Id, SessionId, perms};
 use serde_json::Value;
 
 use crate::admin::console::digest;

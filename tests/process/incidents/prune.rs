@@ -6,9 +6,9 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use bytes::Bytes;
-use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_cli::ensemble::walking::{Walk, WalkOptions};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 use rustix::process::Signal;
 
 use crate::support::dirs::Dir;

@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::config::keys::{self, ConfigValueKind};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::config::keys::{self, ConfigValueKind};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use crate::support::dirs::Dir;
 use crate::support::pki::Authority;

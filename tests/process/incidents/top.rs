@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 use serde_json::{Value, json};
 
 use crate::support::dirs::Dir;

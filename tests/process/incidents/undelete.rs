@@ -4,7 +4,7 @@ use crate::support::process::{self, Process};
 use crate::support::server::Spec;
 use crate::support::{Server, ox};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 use serde_json::Value;
 use std::ops::Range;
 use std::process::Command;

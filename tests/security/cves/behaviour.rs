@@ -2,11 +2,11 @@
 
 use crate::cves::named::root;
 use crate::support::sources;
-use oxkeeper::auth::{AclCaller, Identities, Providers, all_of, any_of, fix_up};
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{EventKind, OpCode, Request, write_multi_end, write_multi_header};
-use oxkeeper::types::{Acl, ConnId, Id};
-use oxkeeper::watch::{WatchKind, Watches};
+use oxkeeper_core::auth::{AclCaller, Identities, Providers, all_of, any_of, fix_up};
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{EventKind, OpCode, Request, write_multi_end, write_multi_header};
+use oxkeeper_core::types::{Acl, ConnId, Id};
+use oxkeeper_core::watch::{WatchKind, Watches};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -91,16 +91,17 @@ fn production_lines(modules: &[&str]) -> Vec<(PathBuf, String)> {
 #[test]
 fn no_decision_asks_for_the_name_of_an_address() {
     let modules = [
-        "auth",
-        "replica",
-        "net",
-        "server",
-        "tls",
-        "kerberos/acceptor",
-        "kerberos/server",
-        "kerberos/quorum/judge",
-        "kerberos/quorum/members",
-        "kerberos/quorum/server",
+        "core/auth",
+        "core/replica",
+        "core/member",
+        "io/net",
+        "io/server",
+        "io/tls",
+        "io/kerberos/acceptor",
+        "io/kerberos/server",
+        "io/kerberos/quorum/judge",
+        "io/kerberos/quorum/members",
+        "io/kerberos/quorum/server",
     ];
     for (file, line) in production_lines(&modules) {
         for call in ["getnameinfo", "lookup_addr", "gethostbyaddr", "canonical_host"] {
@@ -121,9 +122,10 @@ fn ports_are_opened_in_one_place() {
         files
     };
     // `check --rolling-to` accepts one connection from itself on the loopback address.
-    let listeners = ["src/cli/check/ensemble/rolling/handshake.rs", "src/net/sockets.rs"];
+    let listeners = ["src/cli/commands/check/ensemble/rolling/handshake.rs", "src/io/net/sockets.rs"];
     assert_eq!(files_with(&["TcpListener", "TcpSocket"]), listeners);
     // `oxkeeper check` binds a socket to find out which addresses are local, but never listens on it.
-    let callers = ["src/cli/check/addresses.rs", "src/net/listener.rs", "src/net/peering/listen.rs"];
+    let callers =
+        ["src/cli/commands/check/addresses.rs", "src/io/net/listener.rs", "src/io/net/peering/listen.rs"];
     assert_eq!(files_with(&["Sockets::bind("]), callers);
 }

@@ -24,8 +24,8 @@ pub const ROWS: &[Row] = &[
         "No secret from the configuration or from a client appears in a response or in the log, at any log level.",
         &[
             "tests/security/cves/served.rs:no_secret_is_logged_or_told",
-            "src/auth/tests.rs:nothing_secret_is_printed",
-            "src/config/secret.rs:a_secret_is_never_printed",
+            "src/core/auth/tests.rs:nothing_secret_is_printed",
+            "src/core/config/secret.rs:a_secret_is_never_printed",
         ],
     ),
     row(
@@ -37,16 +37,16 @@ pub const ROWS: &[Row] = &[
         "CVE-2017-5637",
         "Four-letter words other than srvr and hlth (and isro in read-only mode) are refused unless they are on the whitelist; expensive words are limited in concurrency, rate and output size.",
         &[
-            "src/admin/golden/mod.rs:words_outside_the_whitelist_are_refused_with_a_message",
-            "src/admin/golden/mod.rs:expensive_words_are_refused_when_asked_too_often_and_cheap_ones_never",
+            "src/io/admin/golden/mod.rs:words_outside_the_whitelist_are_refused_with_a_message",
+            "src/io/admin/golden/mod.rs:expensive_words_are_refused_when_asked_too_often_and_cheap_ones_never",
         ],
     ),
     row(
         "CVE-2018-8012",
         "If quorum authentication is required, a joining server must authenticate before any of its other messages are read, and a failed attempt closes the connection.",
         &[
-            "src/net/peering/auth.rs:unauthenticated_learner_is_admitted_only_if_sasl_is_optional",
-            "src/net/peering/auth.rs:failed_authentication_is_refused_even_if_not_required",
+            "src/io/net/peering/auth.rs:unauthenticated_learner_is_admitted_only_if_sasl_is_optional",
+            "src/io/net/peering/auth.rs:failed_authentication_is_refused_even_if_not_required",
             "tests/security/cves/served.rs:no_port_is_open_but_those_that_are_asked_for",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],
@@ -57,15 +57,15 @@ pub const ROWS: &[Row] = &[
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
             "tests/sim/acl/live.rs:java_decides_as_the_model_does",
-            "src/replica/tests/writes.rs:get_acl_masks_digest_hashes_for_other_clients",
+            "src/core/replica/tests/writes.rs:get_acl_masks_digest_hashes_for_other_clients",
         ],
     ),
     row(
         "CVE-2023-44981",
         "Another server is identified by its full principal: service, host and realm.",
         &[
-            "src/kerberos/quorum/members.rs:name_host_and_realm_must_all_match",
-            "src/kerberos/quorum/members.rs:a_list_is_exact",
+            "src/io/kerberos/quorum/members.rs:name_host_and_realm_must_all_match",
+            "src/io/kerberos/quorum/members.rs:a_list_is_exact",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],
     ),
@@ -74,7 +74,7 @@ pub const ROWS: &[Row] = &[
         "When a change triggers a watch, the event is delivered only if the znode's ACL allows the client to read it at that moment.",
         &[
             "tests/sim/acl/mod.rs:a_million_decisions_equal_the_models",
-            "src/replica/tests/order.rs:events_are_withheld_from_who_may_not_read",
+            "src/core/replica/tests/order.rs:events_are_withheld_from_who_may_not_read",
         ],
     ),
     row(
@@ -91,7 +91,7 @@ pub const ROWS: &[Row] = &[
          a separate function from the check that accepts any one of several permissions.",
         &[
             "tests/security/cves/behaviour.rs:a_demand_for_all_rights_fails_when_one_is_missing",
-            "src/auth/acl.rs:any_of_and_all_of_differ",
+            "src/core/auth/acl.rs:any_of_and_all_of_differ",
             "tests/process/admin/snapshots.rs:both_are_refused_without_rights_and_limited_and_switched_off",
         ],
     ),
@@ -100,7 +100,7 @@ pub const ROWS: &[Row] = &[
         "Certificates are checked against configured names and addresses, and reverse DNS is never used.",
         &[
             "tests/security/cves/behaviour.rs:no_decision_asks_for_the_name_of_an_address",
-            "src/tls/hosts.rs:listed_names_and_the_peer_address_are_accepted",
+            "src/io/tls/hosts.rs:listed_names_and_the_peer_address_are_accepted",
         ],
     ),
     row(
@@ -111,23 +111,23 @@ pub const ROWS: &[Row] = &[
     row(
         "ZOOKEEPER-4958",
         "If ssl.hostnameVerification and ssl.clientHostnameVerification are enabled, no other setting disables the verification of a client's host.",
-        &["src/tls/tests.rs:the_host_of_a_client_is_checked_if_enabled"],
+        &["src/io/tls/tests.rs:the_host_of_a_client_is_checked_if_enabled"],
     ),
     row(
         "ZOOKEEPER-5058",
         "Text from a peer is escaped in logs, so each event occupies exactly one line.",
         &[
             "tests/security/cves/served.rs:what_a_peer_sends_stays_one_line",
-            "src/audit/layout_tests.rs:a_name_cannot_forge_a_field_or_a_line",
+            "src/io/audit/layout_tests.rs:a_name_cannot_forge_a_field_or_a_line",
         ],
     ),
     row(
         "ZOOKEEPER-4689",
         "Every znode has its original ACL after recovery from any snapshot and log, and ACL ids are never reused.",
         &[
-            "src/tree/model_tests.rs:a_fuzzy_snapshot_and_its_log_give_the_tree_without_the_crash",
-            "src/tree/acl.rs:ids_count_up_and_are_not_used_again",
-            "src/tree/load.rs:an_acl_id_that_the_table_lacks_allows_nothing_until_the_log_sets_it",
+            "src/core/tree/model_tests.rs:a_fuzzy_snapshot_and_its_log_give_the_tree_without_the_crash",
+            "src/core/tree/acl.rs:ids_count_up_and_are_not_used_again",
+            "src/core/tree/load.rs:an_acl_id_that_the_table_lacks_allows_nothing_until_the_log_sets_it",
         ],
     ),
     row(
@@ -135,7 +135,7 @@ pub const ROWS: &[Row] = &[
         "Kerberos authentication runs on a fixed number of threads, and digest authentication starts no threads.",
         &[
             "tests/security/cves/served.rs:logins_leave_no_threads_behind",
-            "src/kerberos/pool.rs:jobs_run_until_the_queue_is_full",
+            "src/io/kerberos/pool.rs:jobs_run_until_the_queue_is_full",
         ],
     ),
     row(
@@ -144,7 +144,7 @@ pub const ROWS: &[Row] = &[
          The exception is an admin server that is bound to loopback and has no admin.auth key set. \
          Four-letter words are restricted by the whitelist.",
         &[
-            "src/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
+            "src/io/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
             "tests/process/admin/identity.rs:on_other_addresses_nothing_is_told_without_identity",
             "tests/process/admin/identity.rs:kerberos_opens_what_the_role_allows_and_nothing_more",
         ],
@@ -175,7 +175,7 @@ pub const ROWS: &[Row] = &[
         "etcd CVE-2018-16886",
         "A certificate provides an identity only to the connection on which it was presented.",
         &[
-            "src/auth/tests.rs:an_x509_identity_comes_only_from_the_connection",
+            "src/core/auth/tests.rs:an_x509_identity_comes_only_from_the_connection",
             "tests/security/forged_identities/mod.rs:forged_identities_are_refused_each_for_its_reason",
         ],
     ),
@@ -203,7 +203,7 @@ pub const ROWS: &[Row] = &[
         "Another server's certificate must name a host of the ensemble or an allowed name, unless it has the \
          same key as this server's certificate. Being issued by the same authority is not enough.",
         &[
-            "src/tls/tests.rs:servers_are_bound_to_the_hosts_of_the_ensemble",
+            "src/io/tls/tests.rs:servers_are_bound_to_the_hosts_of_the_ensemble",
             "tests/security/unauthorized_peers/mod.rs:ten_intruders_are_refused_at_both_ports_and_members_come_in_beside_them",
         ],
     ),
@@ -228,7 +228,7 @@ pub const ROWS: &[Row] = &[
         "A certificate provides exactly one identity, its full subject, and alternative names add no others.",
         &[
             "tests/security/forged_identities/mod.rs:forged_identities_are_refused_each_for_its_reason",
-            "src/tls/name.rs:different_values_have_different_texts",
+            "src/io/tls/name.rs:different_values_have_different_texts",
         ],
     ),
     row(

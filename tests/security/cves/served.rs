@@ -3,7 +3,7 @@
 use crate::support::dirs::Dir;
 use crate::support::raw_client::Wire;
 use crate::support::{Kind, Server, Spec, process};
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::time::Duration;
 

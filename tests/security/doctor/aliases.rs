@@ -4,10 +4,10 @@
 use std::process::Command;
 use std::time::Duration;
 
-use oxkeeper::auth::generate_digest;
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 
 use crate::doctor::report::doctor;
 use crate::support::dirs::Dir;

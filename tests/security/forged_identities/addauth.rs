@@ -1,11 +1,11 @@
 //! Cases for `addauth`: schemes in which the request alone proves nothing, and names that look privileged.
 
 use crate::forged_identities::table::{OWN, Table};
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::{AuthOutcome, Providers, address_identity, generate_digest};
-use oxkeeper::config::Secret;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::types::Id;
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::{AuthOutcome, Providers, address_identity, generate_digest};
+use oxkeeper_core::config::Secret;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::types::Id;
 use std::net::{IpAddr, Ipv4Addr};
 
 const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9));

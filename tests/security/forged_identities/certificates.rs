@@ -1,10 +1,10 @@
 //! Cases for client certificates whose names resemble the super user's.
 
 use crate::forged_identities::table::{OWN, Table};
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::x509_identities;
 use oxkeeper::tls::server::identity_of;
-use oxkeeper::types::Id;
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::x509_identities;
+use oxkeeper_core::types::Id;
 use rcgen::{CertificateParams, DistinguishedName, DnType, DnValue, KeyPair, SanType};
 use rustls::pki_types::CertificateDer;
 

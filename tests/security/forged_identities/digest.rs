@@ -5,13 +5,13 @@
 
 use crate::forged_identities::table::{OWN, Table};
 use crate::support::digest_md5::Answer;
-use oxkeeper::auth::Providers;
-use oxkeeper::auth::names::NamePolicy;
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
-use oxkeeper::config::Settings;
-use oxkeeper::config::jaas::parse_jaas;
 use oxkeeper::kerberos::digest_md5::{DigestConfig, DigestServer, DigestServerStep};
+use oxkeeper_core::auth::Providers;
+use oxkeeper_core::auth::names::NamePolicy;
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::config::jaas::parse_jaas;
 use std::sync::Arc;
 
 /// A JAAS `Server` section with two users.

@@ -10,12 +10,12 @@ use crate::forged_identities::table::Table;
 use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{path_from_parent, run_child, use_tickets};
 use crate::support::kdc::Realm;
-use oxkeeper::auth::names::NamePolicy;
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
-use oxkeeper::config::Settings;
 use oxkeeper::kerberos::config;
 use oxkeeper::kerberos::server::{NameMapper, NoKerberosMetrics, SaslServer};
+use oxkeeper_core::auth::names::NamePolicy;
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
+use oxkeeper_core::config::Settings;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -11,11 +11,11 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper::auth::generate_digest;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::jute::{Reader, Writer, records};
-use oxkeeper::proto::OpCode;
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::auth::generate_digest;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::jute::{Reader, Writer, records};
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::types::{Acl, Id, perms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};

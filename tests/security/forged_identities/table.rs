@@ -3,10 +3,10 @@
 //! The Kerberos cases run in a child process. It prints its rows with `Table::print`, and the parent reads
 //! them back with `Table::add_printed`, so the two methods must use the same format.
 
-use oxkeeper::auth::Providers;
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin};
-use oxkeeper::types::Id;
+use oxkeeper_core::auth::Providers;
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::sasl::{AuthRefusal, SaslLogin};
+use oxkeeper_core::types::Id;
 
 /// The outcome of a client that has its own id and no other privileges.
 pub const OWN: &str = "own id alone";

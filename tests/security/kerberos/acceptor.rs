@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{KerberosMetrics, NameMapper, SaslServer, SaslServerConfig};
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::auth::sasl::{AuthRefusal, SaslLogin, SaslStep};
 
 use crate::kerberos::client::{Client, LoginOptions, login};
 use crate::kerberos::inside::{is_child, path_from_parent, run_child, use_tickets};

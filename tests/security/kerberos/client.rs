@@ -10,8 +10,8 @@ use libgssapi::context::{ClientCtx, CtxFlags, SecurityContext};
 use libgssapi::credential::{Cred, CredUsage};
 use libgssapi::name::Name;
 use libgssapi::oid::{GSS_MECH_KRB5, GSS_NT_KRB5_PRINCIPAL, OidSet};
-use oxkeeper::auth::sasl::SaslStep;
 use oxkeeper::kerberos::server::SaslExchange;
+use oxkeeper_core::auth::sasl::SaslStep;
 use rustix::time::{ClockId, clock_gettime};
 
 /// The choices that the client makes during authentication.

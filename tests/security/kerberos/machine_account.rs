@@ -7,10 +7,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use oxkeeper::auth::names::NamePolicy;
-use oxkeeper::config::settings::AuthSettings;
 use oxkeeper::kerberos::GssapiConfig;
 use oxkeeper::kerberos::server::{SaslServer, SaslServerConfig};
+use oxkeeper_core::auth::names::NamePolicy;
+use oxkeeper_core::config::settings::AuthSettings;
 
 use crate::kerberos::acceptor::{RecordedMetrics, logged_in};
 use crate::kerberos::client::{LoginOptions, login};

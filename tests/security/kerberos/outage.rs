@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
-use oxkeeper::auth::sasl::SaslStep;
+use oxkeeper_core::auth::sasl::SaslStep;
 
 use crate::kerberos::acceptor::{SERVICE, logged_in, server};
 use crate::kerberos::client::{Client, LoginOptions, login};

@@ -8,8 +8,8 @@ use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::OpCode;
 
 use crate::kerberos::acceptor::SERVICE;
 use crate::kerberos::client::{Client, LoginOptions};

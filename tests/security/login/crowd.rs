@@ -12,10 +12,10 @@ use crate::login::site::{PROVIDER, start};
 use crate::support::dirs::Dir;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server, Spec};
-use oxkeeper::config::settings::Secret;
-use oxkeeper::jute::Reader;
 use oxkeeper::kerberos::digest_md5::{CLIENTS, ClientStep, DigestClient, DigestCredentials, NONCE_BYTES};
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::config::settings::Secret;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::OpCode;
 
 /// The number of connections that are opened and never send anything.
 const HALF_OPEN: usize = 600;

@@ -4,8 +4,8 @@ use crate::login::site::{PROVIDER, Site, start};
 use crate::need;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server, Spec};
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::OpCode;
 use std::io::Read;
 
 /// The error code and the token of a reply, and whether the server closed the connection afterwards.

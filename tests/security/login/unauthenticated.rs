@@ -11,7 +11,7 @@ use crate::support::fourlw;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Kind, Server};
 use crate::support::wait::eventually;
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 
 /// Starts a server that requires authentication and has low limits for unauthenticated sessions.
 fn start_strict_server(site: &Site) -> Server {

@@ -7,10 +7,6 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use oxkeeper::auth::sasl::AuthRefusal;
-use oxkeeper::config::Settings;
-use oxkeeper::config::jaas::parse_jaas;
-use oxkeeper::config::quorum::parse_member;
 use oxkeeper::kerberos::digest_md5::CLIENTS;
 use oxkeeper::kerberos::initiator::{
     Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep, ServiceRule,
@@ -19,6 +15,10 @@ use oxkeeper::kerberos::tickets::{TicketSource, Tickets};
 use oxkeeper::kerberos::token;
 use oxkeeper::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
 use oxkeeper::tls::quorum::PeerStream;
+use oxkeeper_core::auth::sasl::AuthRefusal;
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::config::jaas::parse_jaas;
+use oxkeeper_core::config::quorum::parse_member;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::support::dirs::Dir;

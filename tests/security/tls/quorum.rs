@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use oxkeeper::auth::reason::Reason;
-use oxkeeper::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
-use oxkeeper::config::{Secret, Settings};
 use oxkeeper::net::peering::PeerAuth;
 use oxkeeper::tls::quorum::{PeerStream, QuorumTls};
+use oxkeeper_core::auth::reason::Reason;
+use oxkeeper_core::config::quorum::{ConfiguredMember, MemberAddress, MemberKind};
+use oxkeeper_core::config::{Secret, Settings};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 

@@ -12,13 +12,13 @@ use oxkeeper::kerberos::quorum::{AuthLearner, LearnerStep, learner_login};
 use oxkeeper::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
 use oxkeeper::net::peering::{PeerAuth, PeerConnection};
 use oxkeeper::net::quorum::{LinkEvent, Links, LinksConfig, Staging, StagingProvider};
-use oxkeeper::peer_proto::{
+use oxkeeper::tls::quorum::PeerStream;
+use oxkeeper::tls::revocable::Revocable;
+use oxkeeper_core::peer_proto::{
     ElectionAddress, InitialMessage, InitialProtocol, LearnerInfo, Notification, Packet, PacketKind,
     PeerState,
 };
-use oxkeeper::tls::quorum::PeerStream;
-use oxkeeper::tls::revocable::Revocable;
-use oxkeeper::types::{LinkId, ServerId, Zxid};
+use oxkeeper_core::types::{LinkId, ServerId, Zxid};
 use rustls::pki_types::pem::PemObject as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -166,7 +166,7 @@ async fn intrude(
 }
 
 async fn encrypted(
-    settings: &oxkeeper::config::Settings,
+    settings: &oxkeeper_core::config::Settings,
     stream: TcpStream,
 ) -> Result<PeerConnection, String> {
     let mut tls_alone = settings.clone();
@@ -224,7 +224,7 @@ async fn wait_for_close(mut conn: PeerConnection, patience: Duration) -> Result<
 /// then on `conn`.
 async fn replay(
     known: &ChildSite,
-    settings: &oxkeeper::config::Settings,
+    settings: &oxkeeper_core::config::Settings,
     mut conn: PeerConnection,
     port: &str,
     patience: Duration,

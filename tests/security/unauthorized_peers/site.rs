@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
 
-use oxkeeper::config::Settings;
-use oxkeeper::config::jaas::parse_jaas;
-use oxkeeper::config::quorum::parse_member;
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::config::jaas::parse_jaas;
+use oxkeeper_core::config::quorum::parse_member;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 use crate::support::dirs::Dir;

@@ -1,9 +1,9 @@
 //! Decodes the server's replies and watch events.
 
 use super::ask::{Event, Request, Response};
-use oxkeeper::jute::records::{read_acls, read_stat};
-use oxkeeper::jute::{JuteError, Reader};
-use oxkeeper::proto::{MULTI_END, MultiHeader};
+use oxkeeper_core::jute::records::{read_acls, read_stat};
+use oxkeeper_core::jute::{JuteError, Reader};
+use oxkeeper_core::proto::{MULTI_END, MultiHeader};
 
 /// A frame from a server.
 pub enum Frame {

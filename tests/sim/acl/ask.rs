@@ -3,7 +3,7 @@
 //! The same [`Request`] value is given to the model and encoded for the server, so the two cannot receive
 //! different requests.
 
-use oxkeeper::types::Acl;
+use oxkeeper_core::types::Acl;
 
 /// The variant of a create request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

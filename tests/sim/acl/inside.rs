@@ -8,19 +8,19 @@ use super::ask::{Event, Request, Response, put_bytes, put_int, put_string};
 use super::make::{Credential, SUPER, digest};
 use super::model::Rules;
 use super::run::Target;
-use oxkeeper::auth::policy::AccessControl;
-use oxkeeper::config::settings::DigestAlgorithm;
-use oxkeeper::config::{ConfigFileReader, LoadRequest, Secret, Settings, load};
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, Durable};
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::ConnectRequest;
-use oxkeeper::replica::{
+use oxkeeper_core::auth::policy::AccessControl;
+use oxkeeper_core::config::settings::DigestAlgorithm;
+use oxkeeper_core::config::{ConfigFileReader, LoadRequest, Secret, Settings, load};
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, Durable};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::ConnectRequest;
+use oxkeeper_core::replica::{
     Accepted, Conn, Input, NoopObserver, RecoveredDatabase, Replica, ReplicaConfig, Shared, Wake, accept,
 };
-use oxkeeper::tree::Tree;
-use oxkeeper::types::{ConnId, Id, Instant, Now};
-use oxkeeper::zab::Proposal;
+use oxkeeper_core::tree::Tree;
+use oxkeeper_core::types::{ConnId, Id, Instant, Now};
+use oxkeeper_core::zab::Proposal;
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;

@@ -14,7 +14,7 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Mode;
 use crate::support::ensemble::{self, Group};
 use crate::support::{Kind, Server, Spec, java, ox};
-use oxkeeper::proto::ConnectRequest;
+use oxkeeper_core::proto::ConnectRequest;
 use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};

@@ -9,7 +9,7 @@ use super::ask::{CreateKind, Request};
 use crate::support::rng::Rng;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use oxkeeper::types::{Acl, Id};
+use oxkeeper_core::types::{Acl, Id};
 use std::collections::BTreeSet;
 
 /// A credential with which a session authenticates.

@@ -116,8 +116,8 @@ fn decisions_under_policies_equal_the_models() {
 /// Internal op codes, and `check` outside a multi, are rejected even for the super user.
 #[test]
 fn ops_of_the_server_itself_are_refused_to_everybody() {
-    use oxkeeper::auth::rules::{AccessRule, rule};
-    use oxkeeper::proto::OpCode;
+    use oxkeeper_core::auth::rules::{AccessRule, rule};
+    use oxkeeper_core::proto::OpCode;
     let known: Vec<i32> = OpCode::ALL.iter().map(|op| op.number()).collect();
     let mut left: Vec<i32> = known.into_iter().filter(|op| !OPS.contains(op)).collect();
     left.sort_unstable();
@@ -142,7 +142,7 @@ fn replay() {
 #[cfg(feature = "mutants")]
 #[test]
 fn every_acl_mutant_is_detected() {
-    use oxkeeper::types::mutant;
+    use oxkeeper_core::types::mutant;
     const MUTANTS: [&str; 6] =
         ["acl-ignored", "event-unfiltered", "hash-unmasked", "part-unchecked", "network-wide", "auth-empty"];
     let of_policies = ["policy-ignores-multi", "policy-ignores-events"].map(|name| (name, FIRST_POLICY_SEED));

@@ -1,6 +1,6 @@
 //! An independent model of ZooKeeper's ACL rules.
 //!
-//! The model is based on ZooKeeper's behaviour and shares no code with `src/auth`. It imports only the ACL
+//! The model is based on ZooKeeper's behaviour and shares no code with `src/core/auth`. It imports only the ACL
 //! data types, so a change to a rule has to be made in both places.
 //!
 //! # Invariants
@@ -15,7 +15,7 @@ use super::ask::{
 };
 use super::policy::{Policies, requirements};
 use super::watching::{WatchKind, Watches};
-use oxkeeper::types::{Acl, Id};
+use oxkeeper_core::types::{Acl, Id};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 

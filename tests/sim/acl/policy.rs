@@ -5,7 +5,7 @@
 use super::ask::{ADMIN, ALL, CREATE, DELETE, READ, Request, WRITE};
 use super::make::Generator;
 use super::watching::in_subtree;
-use oxkeeper::types::Id;
+use oxkeeper_core::types::Id;
 use std::collections::BTreeSet;
 
 const PERMISSIONS: [(&str, i32); 6] = [

@@ -9,7 +9,7 @@ use super::ask::{CHANGED, CHILDREN, CREATED, CreateKind, DELETED, Event, Request
 use super::make::{Credential, Generator, SUPER, collect_op_codes, digest};
 use super::model::{Model, Rules};
 use super::policy::Policies;
-use oxkeeper::types::{Acl, Id};
+use oxkeeper_core::types::{Acl, Id};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

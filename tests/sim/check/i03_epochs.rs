@@ -10,8 +10,8 @@
 use super::{Check, Observation, View};
 use crate::book::id;
 use crate::net::MemberIndex;
-use oxkeeper::types::ServerRole;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::types::ServerRole;
+use oxkeeper_core::types::Zxid;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

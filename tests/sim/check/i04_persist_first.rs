@@ -9,9 +9,9 @@ use super::{Check, Observation, View};
 use crate::book::{MemberRecord, id};
 use crate::history::{self, z};
 use crate::net::MemberIndex;
-use oxkeeper::peer_proto::PacketKind;
-use oxkeeper::types::ServerRole;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::peer_proto::PacketKind;
+use oxkeeper_core::types::ServerRole;
+use oxkeeper_core::types::Zxid;
 
 #[derive(Default)]
 pub struct PersistFirst;

@@ -4,8 +4,8 @@ use super::{Check, Observation, View};
 use crate::book::{MemberRecord, id};
 use crate::history::{self, z};
 use crate::net::MemberIndex;
-use oxkeeper::peer_proto::PacketKind;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::peer_proto::PacketKind;
+use oxkeeper_core::types::Zxid;
 
 pub struct NoHoles;
 

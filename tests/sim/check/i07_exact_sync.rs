@@ -4,7 +4,7 @@
 use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::{self, z};
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::types::ServerRole;
 
 pub struct ExactSync;
 

@@ -38,7 +38,7 @@ impl Check for RecoveryIsReplay {
     }
 }
 
-fn tree_config(found: &oxkeeper::replica::RecoveredDatabase) -> &oxkeeper::tree::TreeConfig {
+fn tree_config(found: &oxkeeper_core::replica::RecoveredDatabase) -> &oxkeeper_core::tree::TreeConfig {
     found.tree.config()
 }
 

@@ -6,8 +6,8 @@
 use super::{Check, Observation, View};
 use crate::book::id;
 use crate::net::MemberIndex;
-use oxkeeper::txn::{decode, kind};
-use oxkeeper::types::{Generation, ServerRole, Zxid};
+use oxkeeper_core::txn::{decode, kind};
+use oxkeeper_core::types::{Generation, ServerRole, Zxid};
 
 pub struct SameDigest;
 

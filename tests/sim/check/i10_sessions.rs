@@ -15,12 +15,12 @@ use super::{Check, Observation, View};
 use crate::book::id;
 use crate::heap::{MS, Time};
 use crate::net::MemberIndex;
-use oxkeeper::jute::Reader;
-use oxkeeper::peer_proto::{Packet, PacketKind};
-use oxkeeper::proto::OpCode;
-use oxkeeper::session::EXPIRED_TIMEOUT;
-use oxkeeper::txn::{Txn, decode};
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::peer_proto::{Packet, PacketKind};
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::session::EXPIRED_TIMEOUT;
+use oxkeeper_core::txn::{Txn, decode};
+use oxkeeper_core::types::ServerRole;
 use std::collections::HashMap;
 
 #[derive(Default)]

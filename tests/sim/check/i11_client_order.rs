@@ -11,11 +11,11 @@ use super::{Check, Observation, View};
 use crate::book::id;
 use crate::history::z;
 use crate::net::MemberIndex;
-use oxkeeper::error::Code;
-use oxkeeper::peer_proto::{ForwardedRequest, PacketKind};
-use oxkeeper::proto::{ReplyHeader, xid};
-use oxkeeper::txn::{Txn, TxnHeader};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::peer_proto::{ForwardedRequest, PacketKind};
+use oxkeeper_core::proto::{ReplyHeader, xid};
+use oxkeeper_core::txn::{Txn, TxnHeader};
+use oxkeeper_core::types::Zxid;
 use std::collections::{BTreeMap, HashMap};
 
 #[derive(Default)]

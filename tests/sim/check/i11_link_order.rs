@@ -11,10 +11,10 @@
 
 use super::{Check, Observation, View};
 use crate::book::id;
-use oxkeeper::jute::Reader;
-use oxkeeper::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind};
-use oxkeeper::txn::kind;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind};
+use oxkeeper_core::txn::kind;
+use oxkeeper_core::types::Zxid;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
 #[derive(Default)]

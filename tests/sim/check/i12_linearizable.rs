@@ -8,11 +8,11 @@ use crate::book::id;
 use crate::clients::{PendingRequest, RequestKind, lacks_space};
 use crate::history::{self, NodeState, z};
 use crate::net::MemberIndex;
-use oxkeeper::error::Code;
-use oxkeeper::jute::Reader;
-use oxkeeper::jute::records::read_stat;
-use oxkeeper::proto::ReplyHeader;
-use oxkeeper::txn::Txn;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::jute::records::read_stat;
+use oxkeeper_core::proto::ReplyHeader;
+use oxkeeper_core::txn::Txn;
 
 pub struct Linearizable;
 

@@ -6,7 +6,7 @@
 use super::{Check, Observation, View};
 use crate::clients::{Client, RequestKind, WatchKind};
 use crate::history::z;
-use oxkeeper::proto::xid;
+use oxkeeper_core::proto::xid;
 
 pub struct Watches;
 

@@ -10,8 +10,8 @@ use super::{Check, Observation, View};
 use crate::book::{id, voters};
 use crate::heap::{SECOND, Time};
 use crate::history::z;
-use oxkeeper::peer_proto::{PacketKind, PeerState};
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::peer_proto::{PacketKind, PeerState};
+use oxkeeper_core::types::ServerRole;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

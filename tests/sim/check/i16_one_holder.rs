@@ -7,7 +7,7 @@
 
 use super::{Check, Observation, View};
 use crate::heap::{MS, Time};
-use oxkeeper::txn::Txn;
+use oxkeeper_core::txn::Txn;
 use std::collections::HashMap;
 
 #[derive(Default)]

@@ -17,7 +17,7 @@ use super::{Check, Observation, Survey, View};
 use crate::book::voters;
 use crate::heap::{SECOND, Time};
 use crate::net::{MemberIndex, Port};
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::types::ServerRole;
 
 /// A set of members, with one bit for each index.
 type Members = u32;

@@ -43,12 +43,12 @@ use crate::history::History;
 use crate::leases::Failover;
 use crate::net::{MemberIndex, Net};
 use crate::plan::Shape;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::member::RoleChange;
-use oxkeeper::peer_proto::{Notification, Packet};
-use oxkeeper::proto::ReplyHeader;
-use oxkeeper::replica::RecoveredDatabase;
-use oxkeeper::tree::Tree;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::member::RoleChange;
+use oxkeeper_core::peer_proto::{Notification, Packet};
+use oxkeeper_core::proto::ReplyHeader;
+use oxkeeper_core::replica::RecoveredDatabase;
+use oxkeeper_core::tree::Tree;
 use std::collections::BTreeSet;
 
 /// Something that has happened in the simulation, as reported to the checkers.

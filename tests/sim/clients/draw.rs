@@ -6,8 +6,8 @@
 
 use super::{Client, RequestKind, WatchKind};
 use crate::heap::Time;
-use oxkeeper::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::Acl;
+use oxkeeper_core::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::Acl;
 
 /// The mix of requests in a run.
 #[derive(Clone, Copy, Debug)]
@@ -203,7 +203,8 @@ impl Client {
             config_id: -1,
         };
         let bytes = body(OpCode::Reconfig, &request);
-        let ask = RequestKind::Write { op: OpCode::Reconfig, path: oxkeeper::tree::CONFIG_PATH.to_owned() };
+        let ask =
+            RequestKind::Write { op: OpCode::Reconfig, path: oxkeeper_core::tree::CONFIG_PATH.to_owned() };
         self.raw(OpCode::Reconfig, &bytes, ask, floor, now)
     }
 

@@ -16,10 +16,10 @@ pub use draw::Mix;
 use crate::heap::{MS, SECOND, Time};
 use crate::history::event_kind;
 use crate::net::MemberIndex;
-use oxkeeper::error::Code;
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{ConnectRequest, OpCode, ReplyHeader, Request, SetWatches, xid};
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{ConnectRequest, OpCode, ReplyHeader, Request, SetWatches, xid};
+use oxkeeper_core::types::random::SplitMix64;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -387,7 +387,7 @@ impl Client {
         if !stat_only {
             let _data = r.buffer();
         }
-        if let Ok(stat) = oxkeeper::jute::records::read_stat(&mut r) {
+        if let Ok(stat) = oxkeeper_core::jute::records::read_stat(&mut r) {
             self.versions.insert(path.to_owned(), stat.version);
         }
     }

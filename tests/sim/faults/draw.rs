@@ -13,7 +13,7 @@ use super::{Fault, FaultKind};
 use crate::heap::{MS, SECOND, Time};
 use crate::net::{MemberIndex, Port};
 use crate::plan::Shape;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::types::random::SplitMix64;
 
 /// The number of fault types that a run can enable independently. `draw_fault_kind` maps each index to its
 /// fault.

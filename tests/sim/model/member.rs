@@ -4,13 +4,13 @@
 //! A crash discards all pending disk operations and keeps all completed ones. Whenever the member sends
 //! LEADERINFO, ACKEPOCH or ACK, the packet is checked against what is durable at that instant.
 
-use oxkeeper::config::quorum::Ensemble as Configuration;
-use oxkeeper::disk::{Durable, Synced};
-use oxkeeper::peer_proto::{Notification, Packet, PacketKind, PeerState};
-use oxkeeper::types::{Instant, LinkId, ServerId, Zxid};
-use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, ToLearner};
-use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
-use oxkeeper::zab::{
+use oxkeeper_core::config::quorum::Ensemble as Configuration;
+use oxkeeper_core::disk::{Durable, Synced};
+use oxkeeper_core::peer_proto::{Notification, Packet, PacketKind, PeerState};
+use oxkeeper_core::types::{Instant, LinkId, ServerId, Zxid};
+use oxkeeper_core::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, ToLearner};
+use oxkeeper_core::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
+use oxkeeper_core::zab::{
     CommitWindow, DurableState, Election, ElectionConfig, ElectionOutput, LogView, Proposal, Quorum, Quorums,
     Vote,
 };

@@ -61,7 +61,7 @@ impl Model for Ensemble {
 /// Enables `mutant` in the current thread of the checker, or disables mutants if it is `None`.
 fn set_mutant(mutant: Option<&'static str>) {
     #[cfg(feature = "mutants")]
-    oxkeeper::types::mutant::here(mutant);
+    oxkeeper_core::types::mutant::here(mutant);
     assert!(cfg!(feature = "mutants") || mutant.is_none());
 }
 

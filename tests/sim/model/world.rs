@@ -9,12 +9,12 @@
 
 use super::VIOLATIONS;
 use super::member::{Frame, Member, Output, Role};
-use oxkeeper::peer_proto::Notification;
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{LinkId, ServerId, Zxid};
-use oxkeeper::zab::Proposal;
-use oxkeeper::zab::leader::LeaderInput;
-use oxkeeper::zab::learner::LearnerInput;
+use oxkeeper_core::peer_proto::Notification;
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{LinkId, ServerId, Zxid};
+use oxkeeper_core::zab::Proposal;
+use oxkeeper_core::zab::leader::LeaderInput;
+use oxkeeper_core::zab::learner::LearnerInput;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -8,12 +8,12 @@
 use super::client::{Client, PendingRequest};
 use super::history::History;
 use crate::clients::lacks_space;
-use oxkeeper::error::Code;
-use oxkeeper::jute::Reader;
-use oxkeeper::jute::records::read_stat;
-use oxkeeper::proto::{OpCode, ReplyHeader, WatcherEvent, xid};
-use oxkeeper::tree::Tree;
-use oxkeeper::txn::Txn;
+use oxkeeper_core::error::Code;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::jute::records::read_stat;
+use oxkeeper_core::proto::{OpCode, ReplyHeader, WatcherEvent, xid};
+use oxkeeper_core::tree::Tree;
+use oxkeeper_core::txn::Txn;
 
 /// A reply or watch event that a client has received.
 pub struct Answer {

@@ -3,11 +3,11 @@
 //! The client learns about the server only from the frames that it receives. When a connection is lost, the
 //! outcome of its pending requests stays unknown.
 
-use oxkeeper::jute::{Reader, Writer};
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, ReplyHeader, Request};
-use oxkeeper::replica::Conn;
-use oxkeeper::types::Acl;
-use oxkeeper::types::random::SplitMix64;
+use oxkeeper_core::jute::{Reader, Writer};
+use oxkeeper_core::proto::{CreateKind, MultiOp, OpCode, ReplyHeader, Request};
+use oxkeeper_core::replica::Conn;
+use oxkeeper_core::types::Acl;
+use oxkeeper_core::types::random::SplitMix64;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 

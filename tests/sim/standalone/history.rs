@@ -6,9 +6,9 @@
 //! * The reference tree is built by applying the exact bytes that the server passed to its log, one
 //!   transaction at a time.
 
-use oxkeeper::tree::{Changes, Tree, TreeConfig};
-use oxkeeper::txn::{self, Record, Txn};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::tree::{Changes, Tree, TreeConfig};
+use oxkeeper_core::txn::{self, Record, Txn};
+use oxkeeper_core::types::Zxid;
 use std::collections::{BTreeMap, HashMap};
 
 /// All transactions since the start of the run, and a reference tree to which they are applied on demand.
@@ -97,7 +97,7 @@ pub fn dump(tree: &mut Tree, sessions: &HashMap<i64, i32>) -> Vec<u8> {
 /// Renders the znodes of a snapshot sorted by path, and without their ACL ids. The order of siblings and the
 /// ACL ids depend on how the tree was built, so they can differ between equal trees.
 fn by_path(nodes: &[u8]) -> Vec<u8> {
-    let mut r = oxkeeper::jute::Reader::new(nodes);
+    let mut r = oxkeeper_core::jute::Reader::new(nodes);
     let mut lines = Vec::new();
     while let Some(node) = txn::snapshot::decode_node(&mut r).expect("our own encoding") {
         lines.push(format!("{} {:?} {:?}\n", node.path, node.data, node.stat));

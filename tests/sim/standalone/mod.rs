@@ -96,7 +96,7 @@ fn swarms_of_faults_break_no_invariant() {
 #[cfg(feature = "mutants")]
 #[test]
 fn every_mutant_is_caught() {
-    use oxkeeper::types::mutant;
+    use oxkeeper_core::types::mutant;
     const CAUGHT: &[(&str, &str)] = &[
         ("reply-before-sync", "I"),
         ("read-overtakes-write", "I1"),

@@ -10,20 +10,20 @@
 use super::check::{self, Answer};
 use super::client::Client;
 use super::history::{History, dump};
-use oxkeeper::config::Settings;
-use oxkeeper::disk::Durable;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, start};
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::{ConnectRequest, ConnectResponse, ReplyHeader};
-use oxkeeper::replica::{
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::disk::Durable;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::{HistoryLock, LogWorker, SnapshotJob, SnapshotPolicy, start};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::{ConnectRequest, ConnectResponse, ReplyHeader};
+use oxkeeper_core::replica::{
     Accepted, Conn, Event, Input, Observe, Replica, ReplicaConfig, SessionEvent, Shared, StorageState, Wake,
     accept,
 };
-use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
-use oxkeeper::types::random::SplitMix64;
-use oxkeeper::types::{ConnId, Instant, Now, Zxid};
-use oxkeeper::zab::Proposal;
+use oxkeeper_core::storage::{Dirs, SpaceThresholds, StorageRules};
+use oxkeeper_core::types::random::SplitMix64;
+use oxkeeper_core::types::{ConnId, Instant, Now, Zxid};
+use oxkeeper_core::zab::Proposal;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::sync::Arc;

@@ -17,9 +17,9 @@
 //! The output also has a line for every change of the election's timer.
 
 use super::words::{Words, configuration, durable, format_zxid, number, zxid};
-use oxkeeper::peer_proto::{Notification, PeerState};
-use oxkeeper::types::{Instant, ServerId};
-use oxkeeper::zab::{DurableState, Election, ElectionConfig, ElectionOutput, Quorum, Quorums, Vote};
+use oxkeeper_core::peer_proto::{Notification, PeerState};
+use oxkeeper_core::types::{Instant, ServerId};
+use oxkeeper_core::zab::{DurableState, Election, ElectionConfig, ElectionOutput, Quorum, Quorums, Vote};
 use std::fmt::Write;
 use std::sync::Arc;
 

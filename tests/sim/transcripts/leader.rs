@@ -26,11 +26,11 @@ use super::words::{
     Words, configuration, durable, entry, format_zxid, next, next_zxid, number, reconfiguration, server,
     time, zxids,
 };
-use oxkeeper::peer_proto::payload::encode_number;
-use oxkeeper::peer_proto::{LearnerInfo, Packet, PacketKind, Touch};
-use oxkeeper::types::{Instant, LinkId, SessionId, Zxid};
-use oxkeeper::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin, ToLearner};
-use oxkeeper::zab::{CommitWindow, DurableState, LogView, Quorum, Quorums};
+use oxkeeper_core::peer_proto::payload::encode_number;
+use oxkeeper_core::peer_proto::{LearnerInfo, Packet, PacketKind, Touch};
+use oxkeeper_core::types::{Instant, LinkId, SessionId, Zxid};
+use oxkeeper_core::zab::leader::{Leader, LeaderConfig, LeaderInput, LeaderOutput, SyncOrigin, ToLearner};
+use oxkeeper_core::zab::{CommitWindow, DurableState, LogView, Quorum, Quorums};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::Arc;

@@ -21,11 +21,11 @@
 //! in the payload.
 
 use super::words::{Words, durable, entry, format_zxid, next, next_zxid, server, time, zxid, zxids};
-use oxkeeper::peer_proto::payload::{PROTOCOL, decode_number, encode_number};
-use oxkeeper::peer_proto::{Packet, PacketKind};
-use oxkeeper::types::{Instant, Zxid};
-use oxkeeper::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
-use oxkeeper::zab::{CommitWindow, DurableState};
+use oxkeeper_core::peer_proto::payload::{PROTOCOL, decode_number, encode_number};
+use oxkeeper_core::peer_proto::{Packet, PacketKind};
+use oxkeeper_core::types::{Instant, Zxid};
+use oxkeeper_core::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput};
+use oxkeeper_core::zab::{CommitWindow, DurableState};
 use std::fmt::Write;
 use std::time::Duration;
 

@@ -102,11 +102,11 @@ fn every_mutant_of_the_protocol_changes_a_transcript() {
     let mut missed = Vec::new();
     for (folder, play, mutants) in tables {
         for name in mutants {
-            oxkeeper::types::mutant::here(Some(name));
+            oxkeeper_core::types::mutant::here(Some(name));
             if !differs(folder, play) {
                 missed.push(format!("{folder}: {name}"));
             }
-            oxkeeper::types::mutant::here(None);
+            oxkeeper_core::types::mutant::here(None);
         }
     }
     assert!(missed.is_empty(), "no transcript notices {missed:?}");

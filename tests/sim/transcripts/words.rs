@@ -2,11 +2,11 @@
 //! which fails the test.
 
 use bytes::Bytes;
-use oxkeeper::config::quorum::Ensemble;
-use oxkeeper::disk::{Durable, Synced};
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{Instant, ServerId, Zxid};
-use oxkeeper::zab::{Proposal, Quorum};
+use oxkeeper_core::config::quorum::Ensemble;
+use oxkeeper_core::disk::{Durable, Synced};
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Instant, ServerId, Zxid};
+use oxkeeper_core::zab::{Proposal, Quorum};
 use std::fmt::Write;
 
 /// The words of an input line that have not been parsed yet.

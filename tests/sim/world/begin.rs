@@ -8,12 +8,12 @@
 use super::World;
 use crate::history;
 use bytes::Bytes;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::storage::{Dirs, SnapshotWriter, StorageRules};
-use oxkeeper::tree::Tree;
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::storage::{Dirs, SnapshotWriter, StorageRules};
+use oxkeeper_core::tree::Tree;
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::Zxid;
 
 impl World {
     /// Gives the first `members` members a snapshot of an empty tree at `zxid`.

@@ -15,7 +15,7 @@ use crate::book::id;
 use crate::heap::MS;
 use crate::net::{MemberIndex, Payload, Port, Segment, retransmission};
 use oxkeeper::limits::{ELECTION_REDIAL_MS, ELECTION_WRITE_MS};
-use oxkeeper::zab::dialling::{Channel, DialStep, Incoming};
+use oxkeeper_core::zab::dialling::{Channel, DialStep, Incoming};
 use std::time::Duration;
 
 /// The state that a process keeps for its election connection to one other member.

@@ -7,10 +7,10 @@ use crate::heap::MS;
 use crate::leases::Failover;
 use crate::net::MemberIndex;
 use crate::plan::{Load, Plan, Shape};
-use oxkeeper::config::Settings;
-use oxkeeper::config::quorum::MemberKind;
-use oxkeeper::disk_worker::MemberOptions;
-use oxkeeper::member::MemberConfig;
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::config::quorum::MemberKind;
+use oxkeeper_core::disk_worker::MemberOptions;
+use oxkeeper_core::member::MemberConfig;
 use std::time::Duration;
 
 /// The memory of each machine, in bytes.

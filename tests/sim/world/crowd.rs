@@ -8,11 +8,13 @@
 use super::World;
 use crate::heap::{SECOND, Time};
 use crate::world::Event;
-use oxkeeper::jute::Writer;
-use oxkeeper::member::MemberInput;
-use oxkeeper::proto::{AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept, prepare};
-use oxkeeper::types::{Acl, ConnId, Id};
+use oxkeeper_core::jute::Writer;
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::proto::{
+    AddWatchMode, ConnectRequest, ConnectResponse, CreateKind, MultiOp, OpCode, Request,
+};
+use oxkeeper_core::replica::{Accepted, Conn, Input, Wake, accept, prepare};
+use oxkeeper_core::types::{Acl, ConnId, Id};
 use std::sync::Arc;
 
 /// The time at which the crowd connects.

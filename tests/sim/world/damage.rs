@@ -10,11 +10,11 @@ use crate::book::id;
 use crate::heap::{MS, SECOND, Time};
 use crate::net::MemberIndex;
 use crate::support::fates::fates;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::media::SECTOR;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::member::LastCopyWarning;
-use oxkeeper::replica::DiskOp;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::media::SECTOR;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::member::LastCopyWarning;
+use oxkeeper_core::replica::DiskOp;
 use std::path::PathBuf;
 
 /// Damages the content of a file. The second argument is the length of the file without its trailing zeros.
@@ -86,7 +86,7 @@ impl World {
     pub(super) fn flip_old_record(&mut self, who: MemberIndex) {
         self.kill(who, false);
         let disk = MemDisk::with(self.machines[who].disk.state());
-        let logs = oxkeeper::storage::names::logs(&disk, &self.dirs.log()).expect("a disk in memory");
+        let logs = oxkeeper_core::storage::names::logs(&disk, &self.dirs.log()).expect("a disk in memory");
         let newest = logs.last().expect("a log");
         disk.damage(&newest.path, |bytes| {
             let written = bytes.iter().rposition(|byte| *byte != 0).expect("records");

@@ -9,7 +9,7 @@ use super::{Event, World};
 use crate::book::id;
 use crate::heap::{SECOND, Time};
 use crate::net::{MemberIndex, Port};
-use oxkeeper::zab::dialling::{AddressRace, RaceStep, leader_pauses};
+use oxkeeper_core::zab::dialling::{AddressRace, RaceStep, leader_pauses};
 use std::time::Duration;
 
 /// The index of an address in a member's list of addresses.

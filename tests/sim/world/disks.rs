@@ -14,11 +14,11 @@ use crate::faults::FaultKind;
 use crate::heap::MS;
 use crate::history::{self, count_up_to};
 use crate::net::{MemberIndex, exponential};
-use oxkeeper::disk::Disk as _;
-use oxkeeper::disk_worker::SnapshotJob;
-use oxkeeper::member::MemberInput;
-use oxkeeper::replica::{DiskDone, DiskOp};
-use oxkeeper::types::{ServerRole, Zxid};
+use oxkeeper_core::disk::Disk as _;
+use oxkeeper_core::disk_worker::SnapshotJob;
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::replica::{DiskDone, DiskOp};
+use oxkeeper_core::types::{ServerRole, Zxid};
 use std::hash::Hash;
 
 /// The number of bytes of a snapshot that are written in one step.

@@ -9,10 +9,10 @@ use crate::clients::Phase;
 use crate::faults::FaultKind;
 use crate::heap::{MS, Time};
 use crate::net::{MemberIndex, Port};
-use oxkeeper::config::quorum::MemberKind as Part;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::{InjectedIoError as DiskFault, MemDisk};
-use oxkeeper::member::MemberInput;
+use oxkeeper_core::config::quorum::MemberKind as Part;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::mem::{InjectedIoError as DiskFault, MemDisk};
+use oxkeeper_core::member::MemberInput;
 
 impl World {
     /// Begins the fault with index `n` in the schedule.

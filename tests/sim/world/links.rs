@@ -13,11 +13,11 @@ use crate::heap::{MS, SECOND};
 use crate::history::count_up_to;
 use crate::net::{MemberIndex, Port, retransmission};
 use bytes::BytesMut;
-use oxkeeper::disk_worker::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
-use oxkeeper::member::{LinkItem, MemberInput, OpenSnapshot};
-use oxkeeper::peer_proto::codec::write_packet;
-use oxkeeper::peer_proto::{Heartbeat, Notification, Packet, PacketKind, Probe};
-use oxkeeper::types::{LinkId, ServerRole, Zxid};
+use oxkeeper_core::disk_worker::{SnapshotReceiveError, SnapshotReceiver, SnapshotSender};
+use oxkeeper_core::member::{LinkItem, MemberInput, OpenSnapshot};
+use oxkeeper_core::peer_proto::codec::write_packet;
+use oxkeeper_core::peer_proto::{Heartbeat, Notification, Packet, PacketKind, Probe};
+use oxkeeper_core::types::{LinkId, ServerRole, Zxid};
 use std::hash::Hash;
 
 /// The maximum size of a packet's payload.
@@ -146,7 +146,7 @@ impl World {
     /// Returns whether a member is listening on its quorum port or, if `relay` is set, on its port for
     /// observers.
     pub(super) fn accepts_links(&self, who: MemberIndex, relay: bool) -> bool {
-        let leads = self.book.members[who].role == oxkeeper::types::ServerRole::Leader;
+        let leads = self.book.members[who].role == oxkeeper_core::types::ServerRole::Leader;
         let listens = |host: &Process| if relay { host.member.status().serves_observers } else { leads };
         self.machines[who].process.as_ref().is_some_and(listens)
     }

@@ -15,7 +15,7 @@ use crate::heap::{SECOND, Time};
 use crate::history::dump;
 use crate::net::{MemberIndex, Port};
 use crate::plan::Expect;
-use oxkeeper::types::ServerRole;
+use oxkeeper_core::types::ServerRole;
 
 /// The time allowed for one election, including its back-off.
 const ELECTION: Time = 4 * SECOND;

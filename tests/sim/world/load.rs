@@ -9,11 +9,11 @@ use super::crowd::{BEGINS, containers, creates, frame};
 use super::{Event, World};
 use crate::heap::{MS, SECOND, Time};
 use crate::plan::Load;
-use oxkeeper::member::MemberInput;
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::replica::{Conn, Input};
-use oxkeeper::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
-use oxkeeper::types::{Acl, Id, Zxid};
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::replica::{Conn, Input};
+use oxkeeper_core::txn::{CreateTxn, Record, SubTxn, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, Id, Zxid};
 use std::sync::Arc;
 
 /// The time at which the closed loop ends. This leaves enough time for the owner's session timeout of 2 s,

@@ -17,18 +17,18 @@ use crate::leases::Failover;
 use crate::mistakes::Mistake;
 use crate::net::{MemberIndex, Port};
 use bytes::BytesMut;
-use oxkeeper::config::quorum::Ensemble;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::{
+use oxkeeper_core::config::quorum::Ensemble;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::{
     MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotJob, SnapshotPolicy, SnapshotReceiver,
     start_member,
 };
-use oxkeeper::limits::STEP_WORK;
-use oxkeeper::member::{Member, MemberInput, MemberOutput, RoleChange};
-use oxkeeper::replica::{DiskDone, DiskOp, Shared};
-use oxkeeper::types::random::SplitMix64;
-use oxkeeper::types::{Instant, Now, ServerRole};
+use oxkeeper_core::limits::STEP_WORK;
+use oxkeeper_core::member::{Member, MemberInput, MemberOutput, RoleChange};
+use oxkeeper_core::replica::{DiskDone, DiskOp, Shared};
+use oxkeeper_core::types::random::SplitMix64;
+use oxkeeper_core::types::{Instant, Now, ServerRole};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;

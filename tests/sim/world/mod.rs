@@ -40,17 +40,17 @@ use crate::net::{MemberIndex, Net, Segment};
 use crate::outcome::Summary;
 use crate::plan::{Load, Plan};
 use members::Machine;
-use oxkeeper::config::Settings;
-use oxkeeper::config::quorum::{ConfiguredMember as Line, Ensemble, MemberAddress, MemberKind as Part};
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::start_member;
-use oxkeeper::member::MemberInput;
-use oxkeeper::replica::ReplicaConfig;
-use oxkeeper::replica::{Event as ReplicaEvent, Observe, SessionEvent};
-use oxkeeper::storage::{Dirs, SpaceThresholds, StorageRules};
-use oxkeeper::txn::Txn;
-use oxkeeper::types::random::SplitMix64;
-use oxkeeper::types::{LinkId, Zxid};
+use oxkeeper_core::config::Settings;
+use oxkeeper_core::config::quorum::{ConfiguredMember as Line, Ensemble, MemberAddress, MemberKind as Part};
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::start_member;
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::replica::ReplicaConfig;
+use oxkeeper_core::replica::{Event as ReplicaEvent, Observe, SessionEvent};
+use oxkeeper_core::storage::{Dirs, SpaceThresholds, StorageRules};
+use oxkeeper_core::txn::Txn;
+use oxkeeper_core::types::random::SplitMix64;
+use oxkeeper_core::types::{LinkId, Zxid};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::path::Path;
@@ -212,7 +212,7 @@ fn is_check_enabled(plan: &Plan, number: u8) -> bool {
 pub fn line(who: MemberIndex, role: Part) -> Line {
     let host = format!("10.0.0.{}", who + 1);
     let addresses = vec![MemberAddress { host, quorum_port: 2888, election_port: 3888 }];
-    let client = oxkeeper::config::quorum::ClientAddress { host: "0.0.0.0".to_owned(), port: 2181 };
+    let client = oxkeeper_core::config::quorum::ClientAddress { host: "0.0.0.0".to_owned(), port: 2181 };
     Line { addresses, role, client: Some(client), secure_client: None }
 }
 

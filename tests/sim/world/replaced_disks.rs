@@ -10,7 +10,7 @@ use crate::book::id;
 use crate::check::Checks;
 use crate::heap::{MS, Time};
 use crate::net::MemberIndex;
-use oxkeeper::replica::DiskOp;
+use oxkeeper_core::replica::DiskOp;
 
 /// The member with the only copy of a history that the other members have abandoned.
 #[derive(Clone, Copy)]

@@ -17,9 +17,9 @@ use crate::heap::{MS, SECOND, Time};
 use crate::history::{self, History};
 use crate::net::MemberIndex;
 use crate::sites::{Fate, Loss, both_ways, pairs};
-use oxkeeper::member::MemberInput;
-use oxkeeper::types::Generation;
-use oxkeeper::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::types::Generation;
+use oxkeeper_core::zab::sites::{Promotion, PromotionReport, PromotionVerdict};
 use std::collections::BTreeSet;
 use std::ops::Range;
 

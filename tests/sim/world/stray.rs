@@ -12,14 +12,14 @@ use crate::heap::{MS, SECOND, Time};
 use crate::mistakes::Mistake;
 use crate::net::MemberIndex;
 use crate::plan::Plan;
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
-use oxkeeper::replica::{DiskDone, DiskOp, TreeSource};
-use oxkeeper::storage::{Epochs, names};
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{Acl, Zxid};
-use oxkeeper::zab::Proposal;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::{MemberWorker, MemberWorkerConfig, SnapshotPolicy, start};
+use oxkeeper_core::replica::{DiskDone, DiskOp, TreeSource};
+use oxkeeper_core::storage::{Epochs, names};
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, Zxid};
+use oxkeeper_core::zab::Proposal;
 use std::collections::BTreeSet;
 
 /// A member whose files are not the ensemble's.
@@ -87,7 +87,8 @@ impl World {
         // The transaction of a failed request has no digest.
         let mut evidence =
             self.book.members[who].log.iter().filter(|txn| (zxid.0..=log_end.0).contains(&txn.zxid));
-        evidence.find(|txn| oxkeeper::txn::decode(&txn.bytes).is_ok_and(|record| record.digest.is_some()))?;
+        evidence
+            .find(|txn| oxkeeper_core::txn::decode(&txn.bytes).is_ok_and(|record| record.digest.is_some()))?;
         write_snapshot(&disk, &self.dirs, &mut other.history.tree, zxid);
         // If a power failure has torn the lineage, the digests may be ZooKeeper's for all that the member knows.
         // It may then be elected, and a server hands the leadership over before the first write.

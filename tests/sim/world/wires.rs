@@ -14,11 +14,11 @@ use crate::clients::{Mix, Phase};
 use crate::heap::{MS, Time};
 use crate::net::{MemberIndex, Port, exponential};
 use crate::plan::Disruption;
-use oxkeeper::jute::Reader;
-use oxkeeper::member::MemberInput;
-use oxkeeper::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
-use oxkeeper::replica::{Accepted, Conn, Input, Wake, accept};
-use oxkeeper::types::{ConnId, SessionId};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::member::MemberInput;
+use oxkeeper_core::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
+use oxkeeper_core::replica::{Accepted, Conn, Input, Wake, accept};
+use oxkeeper_core::types::{ConnId, SessionId};
 use std::hash::Hash;
 use std::sync::Arc;
 

@@ -7,7 +7,7 @@
 use super::World;
 use crate::leases::Failover;
 use crate::net::MemberIndex;
-use oxkeeper::member::MemberConfig;
+use oxkeeper_core::member::MemberConfig;
 use std::time::Duration;
 
 pub(super) fn configure(config: &mut MemberConfig) {

@@ -3,14 +3,14 @@
 //! The content of each transaction is derived from its zxid, so the tests detect any transaction that is
 //! invented, confused with another, or only partly recovered.
 
-use oxkeeper::disk::Disk;
-use oxkeeper::storage::{
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::storage::{
     DatabaseLoader, Dirs, EmptySnapshot, LogRules, RecoveredStorage, SnapshotFile, SnapshotInfo,
     SnapshotVisitor, SnapshotWriter, SpaceThresholds, StorageError, StorageRules, ZxidDigest, recover,
 };
-use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
-use oxkeeper::txn::{Record, Txn, TxnDigest, TxnHeader, kind};
-use oxkeeper::types::{Acl, StatPersisted, Zxid};
+use oxkeeper_core::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
+use oxkeeper_core::txn::{Record, Txn, TxnDigest, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, StatPersisted, Zxid};
 use std::path::Path;
 
 /// The zxids of the recovered transactions, oldest first. A transaction with the wrong content is recorded as

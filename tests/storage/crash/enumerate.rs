@@ -10,9 +10,9 @@ use crate::crash::database::open;
 use crate::crash::paths::Path;
 use crate::crash::verdict::{AllowedHistory, Expectation, Trace, check_image};
 use crate::support::fates::fates;
-use oxkeeper::disk::media::{DiskLies, FsOp, FsState, Media};
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::storage::StorageRules;
+use oxkeeper_core::disk::media::{DiskLies, FsOp, FsState, Media};
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::storage::StorageRules;
 
 /// The result of checking one or more paths.
 #[derive(Default, Debug)]

@@ -3,7 +3,7 @@
 
 use crate::crash::paths;
 use crate::crash::verdict::{Trace, check_image};
-use oxkeeper::disk::mem::{InjectedIoError, MemDisk};
+use oxkeeper_core::disk::mem::{InjectedIoError, MemDisk};
 
 /// The faults to inject, each with a flag that says whether all later operations fail too.
 const FAULTS: [(InjectedIoError, bool); 4] = [

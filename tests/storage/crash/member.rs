@@ -12,16 +12,16 @@ use crate::crash::database::{dirs, entry, head, nodes, rules};
 use crate::crash::paths::{Path, ScriptResult, empty_dirs, now};
 use crate::crash::verdict::{AllowedHistory, EpochHistory, Expectation, Trace};
 use bytes::BytesMut;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::{
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::{
     MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, start_member,
 };
-use oxkeeper::replica::{DiskDone, DiskOp};
-use oxkeeper::storage::{StorageError, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::txn::snapshot::{SnapshotNode, encode_node};
-use oxkeeper::types::{LinkId, StatPersisted, Zxid};
-use oxkeeper::zab::Proposal;
+use oxkeeper_core::replica::{DiskDone, DiskOp};
+use oxkeeper_core::storage::{StorageError, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::txn::snapshot::{SnapshotNode, encode_node};
+use oxkeeper_core::types::{LinkId, StatPersisted, Zxid};
+use oxkeeper_core::zab::Proposal;
 
 const LINK: LinkId = LinkId(7);
 

@@ -3,7 +3,7 @@
 
 use crate::crash::enumerate;
 use crate::crash::paths;
-use oxkeeper::disk::media::DiskLies;
+use oxkeeper_core::disk::media::DiskLies;
 
 fn violations(lies: DiskLies, only: &[&str]) -> Vec<String> {
     let paths = paths::all();

@@ -2,11 +2,11 @@
 
 use crate::crash::database::{dirs, entry, head, nodes, open, rules, snapshot};
 use crate::crash::verdict::{AllowedHistory, Expectation, Trace};
-use oxkeeper::config::settings::Compression;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::storage::{Epochs, SnapshotTrailers, Storage, StorageError, StorageRules};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::config::settings::Compression;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::storage::{Epochs, SnapshotTrailers, Storage, StorageError, StorageRules};
+use oxkeeper_core::types::Zxid;
 use std::path::Path as FilePath;
 
 /// The result of a script.

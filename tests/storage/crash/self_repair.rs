@@ -10,12 +10,12 @@
 use crate::crash::database::{dirs, rules};
 use crate::crash::enumerate::each_image;
 use crate::crash::member::{segments, sync_from_leader};
-use oxkeeper::disk::Disk;
-use oxkeeper::disk::media::FsState;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk_worker::start_member;
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::disk::Disk;
+use oxkeeper_core::disk::media::FsState;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk_worker::start_member;
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::types::Zxid;
 use std::path::{Path, PathBuf};
 
 /// Returns the disk of a member whose second log segment has a flipped bit.
@@ -61,7 +61,7 @@ fn a_crash_at_any_moment_of_the_repair_loses_no_damaged_file_and_lets_nobody_vot
         }
         let found = start_member(&image, &dirs(), &rules(), TreeConfig::default(), 4);
         let found = found.unwrap_or_else(|e| panic!("after {done} operations: {e}"));
-        let waits = found.start.storage.database() == oxkeeper::storage::Database::Missing
+        let waits = found.start.storage.database() == oxkeeper_core::storage::Database::Missing
             || found.durable_state.is_unadopted();
         assert!(waits || done >= adopting, "after {done} operations it votes with {:?}", found.durable_state);
         assert!(!waits || done <= adopted, "after {done} operations it has forgotten what it learned");
@@ -89,7 +89,7 @@ fn no_damage_of_the_files_keeps_a_member_from_starting() {
         let found = found.unwrap_or_else(|e| panic!("{what}: {e}"));
         let waits = found.damage.is_some()
             || found.start.doubtful
-            || found.start.storage.database() == oxkeeper::storage::Database::Missing;
+            || found.start.storage.database() == oxkeeper_core::storage::Database::Missing;
         assert!(waits || found.start.last == whole, "{what}: it has lost something and says nothing");
         waiting += u64::from(waits);
         same += u64::from(!waits);

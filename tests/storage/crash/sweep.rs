@@ -3,11 +3,11 @@
 //! to start. It must never silently produce a different database.
 
 use crate::crash::database::{dirs, entry, head, open, rules, snapshot};
-use oxkeeper::disk::media::{FsState, SECTOR};
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::storage::Epochs;
-use oxkeeper::types::Zxid;
+use oxkeeper_core::disk::media::{FsState, SECTOR};
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::storage::Epochs;
+use oxkeeper_core::types::Zxid;
 use std::path::{Path, PathBuf};
 
 /// Returns a cleanly closed disk with two snapshots, three log segments, the epoch files and the sync marks.

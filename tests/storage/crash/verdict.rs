@@ -2,10 +2,10 @@
 //! them.
 
 use crate::crash::database::{Database, entry, open};
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::storage::log::follows;
-use oxkeeper::storage::{Epochs, StorageErrorKind, StorageRules};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::storage::log::follows;
+use oxkeeper_core::storage::{Epochs, StorageErrorKind, StorageRules};
+use oxkeeper_core::types::Zxid;
 
 /// An allowed outcome: a prefix of `history` with at least `min` transactions.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ fn check_can_append(
     last: Zxid,
 ) -> Result<(), String> {
     let (_, mut r) = open(image, rules).map_err(|e| format!("third start: {e}"))?;
-    if r.storage.database() == oxkeeper::storage::Database::Missing {
+    if r.storage.database() == oxkeeper_core::storage::Database::Missing {
         return Ok(());
     }
     let next = Zxid::new(last.epoch() + 1, 1);

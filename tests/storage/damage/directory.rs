@@ -1,14 +1,14 @@
 //! Writes a data directory from a seed, and damages its logs.
 
 use crate::support::rng::Rng;
-use oxkeeper::disk_worker::{LoadedDatabase, start};
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::log::format;
-use oxkeeper::storage::{Dirs, SpaceThresholds, Storage, StorageError, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
-use oxkeeper::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{Acl, StatPersisted, Zxid};
+use oxkeeper_core::disk_worker::{LoadedDatabase, start};
+use oxkeeper_core::storage::log::format;
+use oxkeeper_core::storage::{Dirs, SpaceThresholds, Storage, StorageError, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
+use oxkeeper_core::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, StatPersisted, Zxid};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -1,13 +1,13 @@
 //! Tests that a start on a real file system, where releasing space erases it, leaves damaged logs alone.
 
 use crate::support::dirs::Dir;
-use oxkeeper::disk_worker::start;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::log::format;
-use oxkeeper::storage::{Dirs, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{Acl, Zxid};
+use oxkeeper_core::disk_worker::start;
+use oxkeeper_core::storage::log::format;
+use oxkeeper_core::storage::{Dirs, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, Zxid};
 use std::fs;
 
 fn log_of(zxids: std::ops::RangeInclusive<i64>) -> Vec<u8> {

@@ -1,13 +1,13 @@
 //! Helpers that copy a data directory to an in-memory disk, recover it, and summarize the result for
 //! comparison.
 
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::disk_worker::{LoadedDatabase, start};
-use oxkeeper::replica::RecoveredDatabase;
-use oxkeeper::storage::{Dirs, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::types::{Acl, StatPersisted, Zxid};
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::disk_worker::{LoadedDatabase, start};
+use oxkeeper_core::replica::RecoveredDatabase;
+use oxkeeper_core::storage::{Dirs, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::types::{Acl, StatPersisted, Zxid};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

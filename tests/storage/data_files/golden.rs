@@ -1,21 +1,21 @@
 //! Tests against data directories that were recorded from ZooKeeper servers (`tests/data/disk`).
 
 use crate::data_files::files::{Summary, copy, dirs, recorded, recover, summary};
-use oxkeeper::config::settings::Compression;
-use oxkeeper::disk::mem::MemDisk;
-use oxkeeper::disk::{Disk, DiskFile};
-use oxkeeper::storage::log::index::LogIndex;
-use oxkeeper::storage::log::read::SegmentReader;
-use oxkeeper::storage::log::write::LogWriter;
-use oxkeeper::storage::mark::MarkSet;
-use oxkeeper::storage::names::{logs, snapshots};
-use oxkeeper::storage::snapshot::read_snapshot;
-use oxkeeper::storage::space::SpaceMonitor;
-use oxkeeper::storage::{
+use oxkeeper_core::config::settings::Compression;
+use oxkeeper_core::disk::mem::MemDisk;
+use oxkeeper_core::disk::{Disk, DiskFile};
+use oxkeeper_core::storage::log::index::LogIndex;
+use oxkeeper_core::storage::log::read::SegmentReader;
+use oxkeeper_core::storage::log::write::LogWriter;
+use oxkeeper_core::storage::mark::MarkSet;
+use oxkeeper_core::storage::names::{logs, snapshots};
+use oxkeeper_core::storage::snapshot::read_snapshot;
+use oxkeeper_core::storage::space::SpaceMonitor;
+use oxkeeper_core::storage::{
     Dirs, LogRules, SnapshotFile, SnapshotVisitor, SnapshotWriter, SpaceThresholds, StorageRules,
 };
-use oxkeeper::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
-use oxkeeper::types::Zxid;
+use oxkeeper_core::txn::snapshot::{SnapshotHead, SnapshotNode, encode_end, encode_head, encode_node};
+use oxkeeper_core::types::Zxid;
 use std::path::Path;
 
 fn is_data(name: &str) -> bool {

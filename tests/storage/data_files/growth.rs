@@ -13,11 +13,11 @@ use std::time::Duration;
 use flate2::write::GzEncoder;
 use oxkeeper::audit::chain::{self, ChainLink};
 use oxkeeper::audit::layout::Layout;
-use oxkeeper::storage::log::format as log;
-use oxkeeper::storage::snapshot::{self, SEAL};
-use oxkeeper::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
-use oxkeeper::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
-use oxkeeper::types::{Acl, Id, StatPersisted, Zxid};
+use oxkeeper_core::storage::log::format as log;
+use oxkeeper_core::storage::snapshot::{self, SEAL};
+use oxkeeper_core::txn::snapshot::{SnapshotNode, encode_end, encode_head, encode_node};
+use oxkeeper_core::txn::{CreateTxn, Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::{Acl, Id, StatPersisted, Zxid};
 use serde::Deserialize;
 
 use crate::need;
@@ -217,7 +217,7 @@ fn counts_and_lengths_in_a_compressed_snapshot_are_not_trusted() {
 fn an_overlong_acl_is_damage_even_with_a_right_checksum() {
     need!("disk: cost of readers", require_tool("python3"));
     let home = Dir::new("long-acl");
-    let acl = vec![Acl { perms: 0, id: Id::default() }; oxkeeper::limits::SNAPSHOT_ACL_ENTRIES + 1];
+    let acl = vec![Acl { perms: 0, id: Id::default() }; oxkeeper_core::limits::SNAPSHOT_ACL_ENTRIES + 1];
     write_snapshot(home.path(), "snapshot.0.gz", &gzip(&snapshot_of(&[], &[(1, acl)], &[])));
     let cost = measure(home.path(), "fsck data");
     assert!(cost.status != 0 && cost.tail.contains("snapshot.0.gz"), "{cost:?}");

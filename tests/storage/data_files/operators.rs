@@ -5,7 +5,7 @@ use crate::data_files::backup::{load, path_str, read_tree, run, run_ok, spec, zx
 use crate::support::dirs::Dir;
 use crate::support::ox;
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, Id};
+use oxkeeper_core::types::{Acl, CreateMode, Id};
 use std::fs;
 use std::path::Path;
 

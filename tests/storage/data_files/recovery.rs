@@ -5,8 +5,8 @@ use crate::data_files::backup::{path_str, read_tree, run, run_ok, spec};
 use crate::support::dirs::Dir;
 use crate::support::{Server, ox};
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::java::rfc3339;
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::types::java::rfc3339;
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 

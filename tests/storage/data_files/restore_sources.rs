@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use oxkeeper::storage::log::format;
-use oxkeeper::txn::{Record, Txn, TxnHeader, kind};
-use oxkeeper::types::Zxid;
-use oxkeeper::types::java::rfc3339;
+use oxkeeper_core::storage::log::format;
+use oxkeeper_core::txn::{Record, Txn, TxnHeader, kind};
+use oxkeeper_core::types::Zxid;
+use oxkeeper_core::types::java::rfc3339;
 
 use crate::data_files::files::{recorded, state_of};
 use crate::support::dirs::{Dir, copy_into};
@@ -180,8 +180,7 @@ fn an_older_snapshot_takes_the_place_of_a_lost_one() {
     copy_into(&rolled, &site.path("data/version-2")).unwrap();
     site.expect("backup --data-dir data --all --to all", 0, "");
     let archive =
-        oxkeeper::cli::backup::archive::open(&oxkeeper::os::disk::RealDisk::new(), &site.path("all"))
-            .unwrap();
+        oxkeeper_cli::backup::archive::open(&oxkeeper::os::disk::RealDisk::new(), &site.path("all")).unwrap();
     fs::remove_file(site.path("all").join(&archive.manifest.snapshots.last().unwrap().file.name)).unwrap();
     site.expect("restore --from all --data-dir new", 0, "as recorded in the archive");
     assert_eq!(state_of(&site.path("new")), state_of(&site.path("data")));

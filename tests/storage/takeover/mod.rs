@@ -14,10 +14,10 @@ use crate::support::rng::Rng;
 
 mod workload;
 
-use oxkeeper::disk_worker;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::{Dirs, StorageRules};
-use oxkeeper::tree::TreeConfig;
+use oxkeeper_core::disk_worker;
+use oxkeeper_core::storage::{Dirs, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper::jute::Reader;
-use oxkeeper::jute::records::{read_acls, read_stat};
-use oxkeeper::proto::{CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::jute::records::{read_acls, read_stat};
+use oxkeeper_core::proto::{CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id};
 
 use crate::support::raw_client::{AUTH_XID, Wire};
 use crate::support::rng::Rng;

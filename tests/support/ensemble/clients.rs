@@ -15,8 +15,8 @@ use oxkeeper::client::{
     Client, ClientAuthenticator, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions,
     SessionState,
 };
-use oxkeeper::error::Code;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::history::{Act, Op, now};
 use super::load::{KEYS, ROOT, stop_file};

@@ -5,7 +5,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use oxkeeper::storage::StorageRules;
+use oxkeeper_core::storage::StorageRules;
 
 use super::check::{Faults, check};
 use super::history::History;

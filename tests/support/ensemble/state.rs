@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use oxkeeper::disk_worker;
-use oxkeeper::jute::Reader;
 use oxkeeper::os::disk::RealDisk;
-use oxkeeper::storage::{Dirs, StorageRules};
-use oxkeeper::tree::TreeConfig;
-use oxkeeper::txn::snapshot::decode_node;
+use oxkeeper_core::disk_worker;
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::storage::{Dirs, StorageRules};
+use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::txn::snapshot::decode_node;
 
 use super::check::{Faults, FinalZnode};
 use super::load::ROOT;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use oxkeeper::client::{Blocking, MultiOperation};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::answer::Answer;
 use super::model::{connect, meanwhile};

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use oxkeeper::client::ClientError;
-use oxkeeper::error::Code;
+use oxkeeper_core::error::Code;
 
 use super::Prepared;
 use super::answer::Answer;

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use oxkeeper::cli::ensemble::walking::{Walk, WalkOptions};
 use oxkeeper::client::{Blocking, ClientConfig};
-use oxkeeper::types::{Acl, CreateMode, Id};
+use oxkeeper_cli::ensemble::walking::{Walk, WalkOptions};
+use oxkeeper_core::types::{Acl, CreateMode, Id};
 
 use crate::support::ensemble::group::SETTLE;
 use crate::support::wait::eventually;

@@ -6,8 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use oxkeeper::client::Blocking;
-use oxkeeper::storage::names::log_zxid;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::storage::names::log_zxid;
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::answer::{Answer, command};
 use super::model::{FILLER, Model, connect};

@@ -1,7 +1,7 @@
 //! The states that only ZooKeeper leaves. All of them are healthy.
 
 use oxkeeper::client::MultiOperation;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 use rustix::process::Signal;
 
 use super::Prepared;

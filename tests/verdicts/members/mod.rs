@@ -41,7 +41,7 @@ fn verdicts_on_members_come_true() {
 #[test]
 fn every_problem_has_a_row_or_a_reason() {
     let declares_kind = |line: &&str| line.contains("\" Critical ") || line.contains("\" Warning ");
-    let declarations = repository::read("src/types/problem.rs").lines().filter(declares_kind);
+    let declarations = repository::read("src/io/control/problem.rs").lines().filter(declares_kind);
     let mut declared: Vec<_> = declarations.filter_map(|line| line.split('"').nth(1)).collect();
     let mut covered: Vec<_> =
         states::all().iter().flat_map(|row| row.problems.clone()).map(|(_, code)| code).collect();

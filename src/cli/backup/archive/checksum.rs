@@ -7,8 +7,8 @@
 //! * A new file is durable before it gets its final name.
 
 use super::manifest::FileSums;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::ARCHIVE_BLOCK;
+use crate::common::error::CommandError;
+use crate::common::limits::ARCHIVE_BLOCK;
 use crate::disk::{Disk, DiskFile};
 use crate::os::clock;
 use crate::types::text::hex;

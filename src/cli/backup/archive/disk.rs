@@ -7,7 +7,7 @@
 //!
 //! * The disk contains only the archive's members, each with exactly the length that the archive specifies.
 
-use crate::cli::common::error::ArchiveDamage;
+use crate::common::error::ArchiveDamage;
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, Synced};
 use std::collections::BTreeMap;
 use std::io;

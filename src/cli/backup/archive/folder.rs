@@ -9,9 +9,9 @@
 use super::checksum::{CopyThrottle, NewFile};
 use super::manifest::{FOLDER, FileSums, LogMember, MANIFEST, Manifest, SnapshotMember, Source};
 use super::plan::{BackupPlan, PlannedMember};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::ARCHIVE_MANIFEST_BYTES;
-use crate::cli::common::progress::Progress;
+use crate::common::error::CommandError;
+use crate::common::limits::ARCHIVE_MANIFEST_BYTES;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use std::path::Path;
 

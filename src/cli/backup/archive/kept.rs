@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::cli::common::error::CommandError;
+use crate::common::error::CommandError;
 use crate::disk::{Disk as _, DiskFile as _};
 use crate::os::disk::RealDisk;
 use crate::storage::{Dirs, log_witness, names};

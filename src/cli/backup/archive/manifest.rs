@@ -7,8 +7,8 @@
 //!   only valid snapshot and log file names, each once and in order, with a checksum for every block.
 //! * The manifest's own checksum covers all of its contents.
 
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
+use crate::common::error::CommandError;
+use crate::common::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBERS};
 use crate::storage::log::follows;
 use crate::storage::names::{log_zxid, snapshot_zxid};
 use crate::types::Zxid;
@@ -286,7 +286,7 @@ impl Manifest {
 
 /// Validates the manifest entry of one member. `named` is whether its file name matches its kind and zxid.
 fn check_file(file: &FileSums, named: bool) -> Result<(), String> {
-    let shown = crate::cli::common::error::sanitize(&file.name);
+    let shown = crate::common::error::sanitize(&file.name);
     if !named {
         return Err(format!(
             "{shown} is not a valid snapshot or log file name, or does not match the zxid in the manifest"

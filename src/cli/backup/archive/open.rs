@@ -8,7 +8,7 @@
 use super::disk::{ArchiveDisk, MemberLocation};
 use super::manifest::{FileSums, Manifest};
 use super::{folder, tar};
-use crate::cli::common::error::{ArchiveDamage, CommandError};
+use crate::common::error::{ArchiveDamage, CommandError};
 use crate::disk::{Disk, DiskFile};
 use crate::storage::Dirs;
 use std::collections::BTreeMap;

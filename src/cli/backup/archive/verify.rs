@@ -11,9 +11,9 @@
 use super::checksum::CopyThrottle;
 use super::manifest::{FileSums, LogMember, SnapshotMember};
 use super::open::Archive;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::ARCHIVE_BLOCK;
-use crate::cli::common::progress::Progress;
+use crate::common::error::CommandError;
+use crate::common::limits::ARCHIVE_BLOCK;
+use crate::common::progress::Progress;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::log::walk::walk;
 use crate::storage::names::{SegmentFile, snapshot_zxid};

@@ -1,7 +1,7 @@
 //! Determines how old the data of a backup is. A backup of a stopped or lagging member succeeds, but lacks
 //! the ensemble's recent writes.
 
-use crate::cli::backup::archive::Manifest;
+use crate::backup::archive::Manifest;
 use crate::os::clock;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;

@@ -7,10 +7,10 @@ use std::path::Path;
 
 use super::job::{Backup, Outcome};
 use super::recheck::{recently_verified, verify_rest};
-use crate::cli::backup::archive::daily::IN_PROGRESS_MARKER;
-use crate::cli::backup::archive::plan::BackupPlan;
-use crate::cli::backup::archive::{Manifest, folder};
-use crate::cli::common::error::{CommandError, sanitize};
+use crate::backup::archive::daily::IN_PROGRESS_MARKER;
+use crate::backup::archive::plan::BackupPlan;
+use crate::backup::archive::{Manifest, folder};
+use crate::common::error::{CommandError, sanitize};
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 

@@ -1,13 +1,13 @@
 //! What all kinds of backup share: the source, the planning and the outcome.
 
 use super::age::BackupStart;
-use crate::cli::backup::archive::CopyThrottle;
-use crate::cli::backup::archive::manifest::Manifest;
-use crate::cli::backup::archive::plan::{self, BackupPlan, PreviousBackup};
-use crate::cli::backup::archive::source::{plan_with_retries, read_source};
-use crate::cli::backup::point::select_members;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::CopyThrottle;
+use crate::backup::archive::manifest::Manifest;
+use crate::backup::archive::plan::{self, BackupPlan, PreviousBackup};
+use crate::backup::archive::source::{plan_with_retries, read_source};
+use crate::backup::point::select_members;
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
 use crate::types::Zxid;

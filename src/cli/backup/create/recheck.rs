@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::job::Backup;
-use crate::cli::backup::archive::{Manifest, open, verify};
-use crate::cli::common::error::CommandError;
+use crate::backup::archive::{Manifest, open, verify};
+use crate::common::error::CommandError;
 use crate::types::java::rfc3339;
 
 /// Every run verifies the whole of an archive up to this size.

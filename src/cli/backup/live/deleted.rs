@@ -5,16 +5,16 @@
 
 use super::recreate::{Znode, create_options};
 use super::sequence::{ChildSummary, SequenceCounter};
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::archive::verify::{log_file, snapshot_file};
-use crate::cli::backup::coverage::check_continuity;
-use crate::cli::backup::deletions::{DELETION_PAUSE_MS, Deletion, Effects};
-use crate::cli::backup::digest::Unverified;
-use crate::cli::backup::point::{self, PointSpec};
-use crate::cli::backup::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::Archive;
+use crate::backup::archive::verify::{log_file, snapshot_file};
+use crate::backup::coverage::check_continuity;
+use crate::backup::deletions::{DELETION_PAUSE_MS, Deletion, Effects};
+use crate::backup::digest::Unverified;
+use crate::backup::point::{self, PointSpec};
+use crate::backup::point_in_time::{ReplayRange, ZnodeSelector, rebuild};
 use crate::client::CreateOptions;
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::tree::{AclList, NodeView, Tree};
 use crate::txn::Record;

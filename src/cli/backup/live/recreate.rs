@@ -11,10 +11,10 @@
 //!   second run continues where it stopped. Only data that is too large for a create is written separately.
 
 use super::event::{Event, EventSink, RecreateCounts};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
-use crate::cli::common::pacer::Pacer;
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
+use crate::common::error::CommandError;
+use crate::common::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
+use crate::common::pacer::Pacer;
 use crate::error::Code;
 use crate::types::path::is_at_or_below;
 use crate::types::{Acl, CreateMode, Owner, Stat};

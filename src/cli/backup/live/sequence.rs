@@ -11,11 +11,11 @@
 
 use super::event::{AdvanceError, Event, EventSink};
 use super::recreate::{RecreateOptions, acl_bytes};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE};
-use crate::cli::common::pacer::Pacer;
-use crate::cli::common::progress::Progress;
 use crate::client::{Blocking, ClientError, MultiOperation};
+use crate::common::error::CommandError;
+use crate::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE};
+use crate::common::pacer::Pacer;
+use crate::common::progress::Progress;
 use crate::tree::{AclList, NodeView};
 use crate::types::{CreateMode, Owner, Stat};
 use serde::Serialize;

@@ -3,14 +3,14 @@
 //! The subtree is rebuilt in memory and passed to a [`Recreator`]. Ephemeral znodes are skipped. So is
 //! `/zookeeper`, unless the requested path is in that subtree.
 
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::live::recreate::{Recreator, Znode, create_options, exists};
-use crate::cli::backup::live::sequence::SequenceCounter;
-use crate::cli::backup::point::RestorePoint;
-use crate::cli::backup::point_in_time::{ZnodeSelector, for_each_znode, rebuild};
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::Archive;
+use crate::backup::live::recreate::{Recreator, Znode, create_options, exists};
+use crate::backup::live::sequence::SequenceCounter;
+use crate::backup::point::RestorePoint;
+use crate::backup::point_in_time::{ZnodeSelector, for_each_znode, rebuild};
 use crate::client::Blocking;
+use crate::common::error::{CommandError, sanitize};
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::tree::Tree;
 use crate::txn::snapshot::SnapshotNode;

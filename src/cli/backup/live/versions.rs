@@ -17,11 +17,11 @@ use serde::Serialize;
 
 use super::event::{Event, EventSink, RaiseError};
 use super::recreate::{LowVersion, RecreateOptions};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
-use crate::cli::common::pacer::Pacer;
-use crate::cli::common::progress::Progress;
 use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
+use crate::common::error::CommandError;
+use crate::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
+use crate::common::pacer::Pacer;
+use crate::common::progress::Progress;
 use crate::error::Code;
 
 /// Bytes of repeated data that count as one more step, so that the limit also bounds the growth of the log.

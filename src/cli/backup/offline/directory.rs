@@ -1,7 +1,7 @@
 //! Steps shared by the commands that replace a history: choosing and writing a new epoch, and moving the
 //! records of the old history aside.
 
-use crate::cli::common::error::CommandError;
+use crate::common::error::CommandError;
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
 use crate::storage::names::{self, Dirs};

@@ -12,13 +12,13 @@
 //!   may be the only remaining evidence of the highest epoch that was used. An interrupted run can therefore
 //!   be repeated.
 
-use crate::cli::backup::offline::directory::{
+use crate::backup::offline::directory::{
     begin_chosen_epoch, move_records_aside, next_epoch, refuse_if_in_use, unused_suffix,
 };
-use crate::cli::backup::offline::extent::{OlderState, find_older_state};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::owner::act_as_owner;
+use crate::common::error::CommandError;
+use crate::common::owner::act_as_owner;
 use crate::os::disk::RealDisk;
+use crate::storage::extent::{OlderState, find_older_state};
 use crate::storage::recover::lock_dirs;
 use crate::storage::{Dirs, log_witness};
 use crate::types::Zxid;

@@ -4,7 +4,7 @@
 //! to [`RESTORING`] before anything else changes, and a server does not start while that name exists.
 
 use super::directory::{move_records_aside, unused_suffix};
-use crate::cli::common::error::CommandError;
+use crate::common::error::CommandError;
 use crate::storage::StorageError;
 use crate::storage::names::{self, Dirs, RESTORING};
 use rustix::fs::{CWD, RenameFlags, renameat_with};

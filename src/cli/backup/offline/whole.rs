@@ -12,18 +12,18 @@
 //! * The old durable marks, which record how much of each log segment was synced, are moved aside together
 //!   with the old data.
 
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
-use crate::cli::backup::archive::manifest::FileSums;
-use crate::cli::backup::coverage::{Verification, accept};
-use crate::cli::backup::digest::{self, Unverified};
-use crate::cli::backup::offline::directory::{begin_chosen_epoch, next_epoch};
-use crate::cli::backup::offline::staging::{Staging, create_directory};
-use crate::cli::backup::point::RestorePoint;
-use crate::cli::backup::point_in_time::ReplayRange;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::owner::{act_as_owner, as_invoking_user};
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::Archive;
+use crate::backup::archive::checksum::{CopyThrottle, MemberHasher, NewFile, copy};
+use crate::backup::archive::manifest::FileSums;
+use crate::backup::coverage::{Verification, accept};
+use crate::backup::digest::{self, Unverified};
+use crate::backup::offline::directory::{begin_chosen_epoch, next_epoch};
+use crate::backup::offline::staging::{Staging, create_directory};
+use crate::backup::point::RestorePoint;
+use crate::backup::point_in_time::ReplayRange;
+use crate::common::error::CommandError;
+use crate::common::owner::{act_as_owner, as_invoking_user};
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::names::{self, Dirs};
@@ -113,7 +113,7 @@ pub(crate) fn myid_to_write(
     match fs::read_to_string(&path) {
         Ok(text) if text.trim() == id.to_string() => Ok(None),
         Ok(text) => {
-            let has = crate::cli::common::error::sanitize(text.trim());
+            let has = crate::common::error::sanitize(text.trim());
             Err(CommandError::Refused(format!(
                 "{} contains the server ID {has}, but --myid is {id}; nothing was changed",
                 path.display()

@@ -7,10 +7,10 @@
 use std::fmt;
 use std::slice;
 
+use crate::acl::text::{display_acl, letters};
 use crate::auth::sasl::AuthRefusal;
 use crate::auth::{AclCaller, Identities, Providers, any_of};
-use crate::cli::acl::text::{display_acl, letters};
-use crate::cli::host::server_config::{ServerConfig, qualified};
+use crate::host::server_config::{ServerConfig, qualified};
 use crate::kerberos;
 use crate::replica::ReplicaConfig;
 use crate::types::{Acl, Id, perms};

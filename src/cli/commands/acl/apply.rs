@@ -8,12 +8,12 @@
 //! * If any new ACL grants ADMIN to no identity, the whole plan is refused, unless `--no-admin` is given.
 
 use super::plan::{self, AclChange, grants_admin};
-use crate::cli::acl::text::display_acl;
-use crate::cli::acl::text::is_masked;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::limits::WALK_AHEAD;
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
+use crate::acl::text::display_acl;
+use crate::acl::text::is_masked;
 use crate::client::{Blocking, ClientError};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::limits::WALK_AHEAD;
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
 use crate::types::Acl;
 use clap::Args;

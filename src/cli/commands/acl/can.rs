@@ -4,11 +4,11 @@
 use super::access::{Access, AclSubject, SubjectError};
 use super::plan::parse_permissions;
 use super::policies;
+use crate::acl::text::{PERMISSIONS, display_acl};
 use crate::auth::policy::Verdict;
-use crate::cli::acl::text::{PERMISSIONS, display_acl};
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::ensemble::tree_args::{ProtectedZnode, TreeArgs, with_ancestors};
-use crate::cli::host::server_config::ServerConfig;
+use crate::common::error::{CommandError, sanitize};
+use crate::ensemble::tree_args::{ProtectedZnode, TreeArgs, with_ancestors};
+use crate::host::server_config::ServerConfig;
 use crate::types::{path, perms};
 use clap::Args;
 use std::path::PathBuf;

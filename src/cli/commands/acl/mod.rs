@@ -6,18 +6,18 @@
 //! * `apply` changes an ACL only after the old one is durably stored in the undo file.
 //! * Password digests are never printed.
 
-pub(in crate::cli) mod access;
+pub(crate) mod access;
 mod apply;
 mod audit;
-pub(in crate::cli) mod can;
-pub(in crate::cli) mod plan;
+pub(crate) mod can;
+pub(crate) mod plan;
 mod policies;
 mod principals;
 mod proposal;
 mod report;
-pub(in crate::cli) mod survey;
+pub(crate) mod survey;
 
-use crate::cli::common::exit::ExitStatus;
+use crate::common::exit::ExitStatus;
 use clap::{Args, Subcommand};
 
 /// Audit, explain or change the ACLs of a tree
@@ -26,7 +26,7 @@ pub(crate) struct AclArgs {
     #[command(subcommand)]
     what: AclCommand,
     /// Set a system property of ZooKeeper's Java client
-    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::cli::ensemble::connection::HEADING, global = true)]
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::ensemble::connection::HEADING, global = true)]
     property: Vec<String>,
 }
 

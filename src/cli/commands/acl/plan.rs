@@ -5,9 +5,9 @@
 //! * A plan is validated completely before any of it is applied. Every change that [`read`] returns has a
 //!   valid path, a non-empty ACL, valid permissions and no masked digest.
 
-use crate::cli::acl::text::is_masked;
-use crate::cli::acl::text::{PERMISSIONS, letters};
-use crate::cli::common::error::{CommandError, sanitize};
+use crate::acl::text::is_masked;
+use crate::acl::text::{PERMISSIONS, letters};
+use crate::common::error::{CommandError, sanitize};
 use crate::config::properties::byte_order_mark;
 use crate::types::{Acl, Id, path, perms};
 use serde::{Deserialize, Serialize};
@@ -194,7 +194,7 @@ pub(crate) fn read(file: &Path) -> Result<Vec<AclChange>, CommandError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::acl::text::display_acl;
+    use crate::acl::text::display_acl;
 
     #[test]
     fn a_plan_is_read_as_it_was_written() {

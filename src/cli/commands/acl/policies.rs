@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::access::AclSubject;
 use super::survey::open_permissions;
+use crate::acl::text::PERMISSIONS;
 use crate::auth::enforce::Enforcement;
 use crate::auth::policy::{AccessControl, Client, Grants, Verdict, lower_case_account};
 use crate::auth::{AclCaller, Providers};
-use crate::cli::acl::text::PERMISSIONS;
-use crate::cli::host::server_config::ServerConfig;
 use crate::config::access::AccessSettings;
+use crate::host::server_config::ServerConfig;
 use crate::kerberos::{self, accounts};
 use crate::types::{Acl, Id, perms};
 

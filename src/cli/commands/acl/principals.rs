@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::auth::names::NamePolicy;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::list_file::{ListEntry, read_list};
-use crate::cli::host::server_config::{ServerConfig, qualified};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::list_file::{ListEntry, read_list};
 use crate::config::grammar::{is_digest, is_principal, is_subject};
+use crate::host::server_config::{ServerConfig, qualified};
 use crate::kerberos;
 use crate::types::Id;
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::auth::policy::report::ClientViolations;
 use crate::auth::policy::violations::{ViolationRow, is_whole};
-use crate::cli::common::error::sanitize;
+use crate::common::error::sanitize;
 use crate::config::access::{
     AccessKeyError, AccessKeys, AccessSettings, PERMISSION_NAMES, Policy, PolicyMode, parse_clients,
     parse_paths,

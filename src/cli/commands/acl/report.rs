@@ -9,14 +9,14 @@ use clap::Args;
 use serde::Serialize;
 
 use super::proposal::{RuleProposal, propose};
+use crate::acl::text::letters;
 use crate::auth::policy::report::{AccessReport, ClientViolations, REPORT_PATH};
-use crate::cli::acl::text::letters;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::output::{self, counted};
-use crate::cli::ensemble::connection::survey::parse_member;
-use crate::cli::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::client::{ClientError, HostPort};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::output::{self, counted};
+use crate::ensemble::connection::survey::parse_member;
+use crate::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
 use crate::types::Stat;
 

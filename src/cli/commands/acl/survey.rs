@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::plan::grants_admin;
 use super::principals::{KnownPrincipals, Listing};
+use crate::acl::text::display_acl;
 use crate::auth::Providers;
-use crate::cli::acl::text::display_acl;
-use crate::cli::common::error::sanitize;
-use crate::cli::common::limits::AUDIT_IDENTITIES;
+use crate::common::error::sanitize;
+use crate::common::limits::AUDIT_IDENTITIES;
 use crate::config::settings::DigestAlgorithm;
 use crate::tree::CONFIG_PATH;
 use crate::types::{Acl, Id, perms};

@@ -15,8 +15,8 @@ use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
 use crate::audit::verify::{Loss, VerificationReport, verify_with_losses};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::counted;
+use crate::common::exit::ExitStatus;
+use crate::common::output::counted;
 pub(crate) use znode::ZnodeArgs;
 
 /// Verify and search audit files
@@ -68,7 +68,7 @@ pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
         }
     };
     let out = &mut io::stdout().lock();
-    crate::cli::common::output::report_write_error(
+    crate::common::output::report_write_error(
         "audit verify",
         print(&report, &losses, out).and_then(|()| out.flush()),
     );

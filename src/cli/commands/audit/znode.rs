@@ -14,9 +14,9 @@ use clap::Args;
 
 use crate::audit::layout::escaped;
 use crate::audit::records::of_znode_in_all_files;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::directories::DataArgs;
+use crate::common::error::CommandError;
+use crate::common::exit::ExitStatus;
+use crate::host::directories::DataArgs;
 use crate::os::disk::RealDisk;
 use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs};

@@ -3,12 +3,12 @@
 use std::io::{self, Write};
 
 use crate::admin::console::units::span;
-use crate::cli::backup::archive::Manifest;
-use crate::cli::backup::coverage::{self, EarlierPoints, Verification};
-use crate::cli::backup::create::age::BackupStart;
-use crate::cli::backup::create::job::Outcome;
-use crate::cli::backup::create::scheduled::Event;
-use crate::cli::common::error::CommandError;
+use crate::backup::archive::Manifest;
+use crate::backup::coverage::{self, EarlierPoints, Verification};
+use crate::backup::create::age::BackupStart;
+use crate::backup::create::job::Outcome;
+use crate::backup::create::scheduled::Event;
+use crate::common::error::CommandError;
 use crate::types::Zxid;
 use crate::types::java::rfc3339;
 

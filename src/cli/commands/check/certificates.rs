@@ -78,7 +78,7 @@ mod tests {
     use rcgen::{CertificateParams, DnType, KeyPair};
 
     use super::*;
-    use crate::cli::host::configuration::ConfigArgs;
+    use crate::host::configuration::ConfigArgs;
 
     #[test]
     fn a_notice_is_reported_at_the_key_of_its_subject() {

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::ensemble::{ComparisonOutcome, EnsembleFinding};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output;
-use crate::cli::host::configuration::OnDisk;
-use crate::cli::host::service::paths;
+use crate::common::exit::ExitStatus;
+use crate::common::output;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Secret, Settings, jaas, load};
+use crate::host::configuration::OnDisk;
+use crate::host::service::paths;
 use crate::net::peering::auth::PeerAuthError;
 
 /// The options by which Sun's and IBM's login modules name a keytab.

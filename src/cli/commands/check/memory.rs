@@ -2,9 +2,9 @@
 
 use super::key_warning::bare_key;
 use crate::admin::console::units;
-use crate::cli::ensemble::connection::probe::ProbeResult;
 use crate::config::report::KeyVerdict;
 use crate::config::{ConfigLocation, LoadedConfig, Settings};
+use crate::ensemble::connection::probe::ProbeResult;
 use crate::os::memory::{self, MemoryLimit};
 use crate::tree::znode_bytes;
 use crate::types::capacity::{DataCapacity, MemoryDivision};

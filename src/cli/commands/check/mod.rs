@@ -37,7 +37,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Serialize;
 
-use crate::cli::common::output;
+use crate::common::output;
 use crate::config::jaas::{Jaas, LoginModule, LoginModuleKind};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::IgnoredFlag;
@@ -53,11 +53,11 @@ use ensemble::{AgainstArgs, EnsembleComparison};
 use readiness::Readiness;
 use summary::Summary;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::ConfigArgs;
-use crate::cli::host::service::inspection::{Defect, DefectKind};
-use crate::cli::host::service::{Assessment, ServiceArgs};
-use crate::cli::host::systemd::host::memory_directive;
+use crate::common::exit::ExitStatus;
+use crate::host::configuration::ConfigArgs;
+use crate::host::service::inspection::{Defect, DefectKind};
+use crate::host::service::{Assessment, ServiceArgs};
+use crate::host::systemd::host::memory_directive;
 
 /// Check a configuration, and compare it with the running ensemble
 ///
@@ -172,7 +172,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
 
 /// Adds the findings that depend on this machine.
 pub(super) fn examine(loaded: &mut LoadedConfig, defects: Vec<Defect>) {
-    crate::cli::host::layout::check_config_link(loaded);
+    crate::host::layout::check_config_link(loaded);
     check_temporary_directories(loaded);
     report_defects(loaded, defects);
     garbled::refuse_directory_in_use(loaded);

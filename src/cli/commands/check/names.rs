@@ -195,7 +195,7 @@ pub(super) fn digest_length(settings: &Settings, id: &str) -> Option<Mismatch> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::host::configuration::ConfigArgs;
+    use crate::host::configuration::ConfigArgs;
 
     /// Returns the warnings about the last of `lines`.
     fn warnings(lines: &str) -> String {

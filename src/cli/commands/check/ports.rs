@@ -60,8 +60,8 @@ mod tests {
     use std::net::TcpListener;
 
     use super::*;
-    use crate::cli::host::configuration::OnDisk;
     use crate::config::{LoadRequest, load};
+    use crate::host::configuration::OnDisk;
     use crate::os::disk::RealDisk;
     use crate::storage::Dirs;
     use crate::storage::recover::lock_dirs;

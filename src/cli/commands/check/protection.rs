@@ -191,7 +191,7 @@ fn mapped_address(id: &str) -> Option<Mismatch> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::host::configuration::ConfigArgs;
+    use crate::host::configuration::ConfigArgs;
 
     fn checked(lines: &str) -> LoadedConfig {
         let dir = tempfile::tempdir().unwrap();

@@ -7,7 +7,7 @@ use super::layout::ImageFlavor;
 use super::members::{missing_client_port, server_lines};
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::{ContainerEnv, one_line};
-use crate::cli::host::configuration::unquote;
+use crate::host::configuration::unquote;
 
 /// How the value of a variable is parsed.
 #[derive(Clone, Copy)]

@@ -19,10 +19,10 @@ use variables::ContainerEnv;
 
 use super::serve::{self, ContainerOverrides, ServeArgs};
 use super::{shell, status};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::ConfigArgs;
+use crate::common::exit::ExitStatus;
 use crate::config::jaas::parse_jaas;
 use crate::config::sources::FLAG_VARIABLES;
+use crate::host::configuration::ConfigArgs;
 
 /// ZooKeeper scripts that the image provides as links to this program.
 pub(crate) const SCRIPTS: [&str; 2] = ["zkServer.sh", "zkCli.sh"];

@@ -12,8 +12,8 @@ use super::report::{ContainerError, ContainerWarning};
 use super::setup::{JAAS_FILE, implicit_jaas_file, prepare, read_keys};
 use super::variables::ContainerEnv;
 use super::{client_jaas_flag, config_file};
-use crate::cli::host::configuration::OnDisk;
 use crate::config::{LoadRequest, load};
+use crate::host::configuration::OnDisk;
 
 const THREE: &str = "zk-0.zk:2888:3888,zk-1.zk:2888:3888,zk-2.zk:2888:3888";
 

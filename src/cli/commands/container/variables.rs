@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::report::{ContainerError, ContainerWarning};
-use crate::cli::host::configuration::unquote;
 use crate::config::finding::clip;
+use crate::host::configuration::unquote;
 
 /// A container's environment variables, and the warnings collected while processing them.
 pub(crate) struct ContainerEnv {

@@ -6,11 +6,11 @@
 
 use super::row::{StatFields, ZnodeKind, ZnodeSummary};
 use super::sort::{SortedZnodes, Sorter};
-use crate::cli::backup::archive::{CopyThrottle, open, verify};
-use crate::cli::backup::notices::announce_newest_archive;
-use crate::cli::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
+use crate::backup::archive::{CopyThrottle, open, verify};
+use crate::backup::notices::announce_newest_archive;
+use crate::backup::point_in_time::{ReplayRange, TouchedPaths, ZnodeSelector, for_each_znode, rebuild};
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;
@@ -28,7 +28,7 @@ pub(crate) fn znodes(
 ) -> Result<SortedZnodes, CommandError> {
     let disk = RealDisk::new();
     let path = &announce_newest_archive(&disk, path);
-    let backup = path.is_file() || crate::cli::backup::archive::open::is_folder(&disk, path)?;
+    let backup = path.is_file() || crate::backup::archive::open::is_folder(&disk, path)?;
     if backup {
         if log.is_some() {
             return Err(unused_log_dir());

@@ -9,7 +9,7 @@
 //! * Temporary files are unlinked as soon as they are created, so they disappear when the process exits.
 
 use super::row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths};
-use crate::cli::common::error::CommandError;
+use crate::common::error::CommandError;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::fs::{File, OpenOptions};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::codes::Doc;
 use super::report::{DoctorReport, Finding};
-use crate::cli::ensemble::connection::ConnectionConfig;
 use crate::client::login_probe::{LoginVerdict, ProbeError, present_ticket};
 use crate::client::{ClientConfig, HostPort};
+use crate::ensemble::connection::ConnectionConfig;
 use crate::kerberos::tickets::ServiceTicket;
 
 /// Time limit for the session and the login at one server.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::codes::Doc;
 use super::kdc::Kdc;
 use super::report::{DoctorReport, Finding};
-use crate::cli::host::server_config::ServerConfig;
+use crate::host::server_config::ServerConfig;
 
 pub(crate) struct DoctorContext {
     pub server: ServerConfig,

@@ -17,11 +17,11 @@ use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
 use super::{kdcs, keytab, principals};
-use crate::cli::host::server_config::qualified;
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
 };
 use crate::config::suggest::nearest;
+use crate::host::server_config::qualified;
 use crate::kerberos::keytab_of;
 
 /// The vendor of the Java runtime that reads the file.

@@ -252,7 +252,7 @@ mod tests {
         let conf = dir.path().join("krb5.conf");
         std::fs::write(&conf, format!("[realms]\nZK.TEST = {{\nkdc = {address}\n}}\n")).unwrap();
         let kdc = find(
-            &DoctorContext::new(crate::cli::host::server_config::ServerConfig::new(None, &[], Some(conf))),
+            &DoctorContext::new(crate::host::server_config::ServerConfig::new(None, &[], Some(conf))),
             "ZK.TEST",
         )
         .unwrap();

@@ -14,8 +14,8 @@ use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
 use super::{kdcs, principals};
 use crate::auth::reason::Reason;
-use crate::cli::host::server_config::qualified;
 use crate::config::suggest::nearest;
+use crate::host::server_config::qualified;
 use crate::kerberos::keytab::{self, Keytab};
 use crate::os::secrecy::exposed;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::report::{DoctorReport, Finding};
-use crate::cli::ensemble::connection::ConnectionArgs;
 use crate::client::{Blocking, ClientError};
+use crate::ensemble::connection::ConnectionArgs;
 use crate::error::Code;
 use crate::types::Acl;
 
@@ -70,7 +70,7 @@ impl DoctorSession {
     /// Calls `visit` for `root` and each descendant whose ACL is readable. Returns `false` if a limit ended
     /// the walk early.
     ///
-    /// Unlike [`Walk`](crate::cli::ensemble::walking::Walk), this is breadth-first, so that an incomplete walk still
+    /// Unlike [`Walk`](crate::ensemble::walking::Walk), this is breadth-first, so that an incomplete walk still
     /// covers the top of the tree.
     pub(crate) fn walk(&self, root: &str, mut visit: impl FnMut(&str, &[Acl])) -> bool {
         let begun = Instant::now();

@@ -13,7 +13,7 @@ use super::keytab_principal::KeytabPrincipal;
 use super::report::Finding;
 use super::tickets::DoctorTickets;
 use crate::auth::reason::Reason;
-use crate::cli::common::output::counted;
+use crate::common::output::counted;
 use crate::kerberos::TicketKey;
 use crate::kerberos::kdc::{AsRequest, KdcResponse, code};
 use crate::kerberos::keytab::KeytabEntry;

@@ -5,7 +5,7 @@
 use super::context::DoctorContext;
 use super::keytab_principal::KeytabPrincipal;
 use super::report::{DoctorReport, Finding};
-use crate::cli::host::server_config::qualified;
+use crate::host::server_config::qualified;
 use crate::kerberos::keytab_of;
 use crate::kerberos::quorum::learner_login;
 

@@ -14,8 +14,8 @@ mod acl;
 mod acl_audit;
 mod client;
 mod client_login;
-pub(in crate::cli) mod codes;
-pub(in crate::cli) mod context;
+pub(crate) mod codes;
+pub(crate) mod context;
 mod enctypes;
 mod jaas;
 mod kdc;
@@ -37,10 +37,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::ensemble::connection::read_settings;
-use crate::cli::host::configuration::{ConfigArgs, announce, member_config};
-use crate::cli::host::service::{Assessment, ServiceArgs};
+use crate::common::exit::ExitStatus;
+use crate::ensemble::connection::read_settings;
+use crate::host::configuration::{ConfigArgs, announce, member_config};
+use crate::host::service::{Assessment, ServiceArgs};
 use context::DoctorContext;
 use report::DoctorReport;
 
@@ -142,19 +142,15 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
     let here = match args.assess() {
         Some(assessment) => {
             report.add_assessment(&assessment);
-            DoctorContext::new(crate::cli::host::server_config::ServerConfig::with_loaded(
+            DoctorContext::new(crate::host::server_config::ServerConfig::with_loaded(
                 args.config.clone(),
                 assessment.loaded,
                 args.krb5_conf.clone(),
             ))
         }
         None => {
-            crate::cli::common::output::warn_if_redundant(
-                args.service.has_unit(),
-                "--unit",
-                "without --config",
-            );
-            DoctorContext::new(crate::cli::host::server_config::ServerConfig::new(
+            crate::common::output::warn_if_redundant(args.service.has_unit(), "--unit", "without --config");
+            DoctorContext::new(crate::host::server_config::ServerConfig::new(
                 args.config.clone(),
                 &args.property,
                 args.krb5_conf.clone(),

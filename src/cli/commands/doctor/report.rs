@@ -14,10 +14,10 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::codes::{Doc, FindingCode};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::service::Assessment;
-use crate::cli::host::service::inspection::{Defect, DefectKind};
+use crate::common::exit::ExitStatus;
 use crate::config::Severity;
+use crate::host::service::Assessment;
+use crate::host::service::inspection::{Defect, DefectKind};
 
 /// One problem that a check found.
 #[derive(Clone, Debug, Serialize)]
@@ -158,14 +158,14 @@ impl DoctorReport {
     pub(crate) fn finish(mut self, json: bool) -> ExitStatus {
         // A specific diagnosis comes before the failed start that it explains.
         self.findings.sort_by_key(|f| (Reverse(f.severity), f.code == Doc::Config.text().0));
-        let out = &mut crate::cli::common::output::stdout();
+        let out = &mut crate::common::output::stdout();
         let written = match json {
             true => serde_json::to_writer_pretty(&mut *out, &self)
                 .map_err(io::Error::from)
                 .and_then(|()| writeln!(out)),
             false => self.print(out),
         };
-        crate::cli::common::output::report_write_error("doctor", written.and_then(|()| out.flush()));
+        crate::common::output::report_write_error("doctor", written.and_then(|()| out.flush()));
         ExitStatus::success_if(self.is_healthy())
     }
 

@@ -16,7 +16,7 @@ use super::codes::Doc;
 use super::context::DoctorContext;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
-use crate::cli::common::output::counted;
+use crate::common::output::counted;
 use crate::control::sessions::{SessionRow, Sessions};
 use crate::limits::{RESCUE_TIMEOUT_MS, SESSIONS_LISTED};
 

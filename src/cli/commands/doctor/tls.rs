@@ -20,8 +20,8 @@ use super::context::DoctorContext;
 use super::kdc::now;
 use super::report::{DoctorReport, Finding};
 use crate::auth::reason::Reason;
-use crate::cli::common::output::counted;
 use crate::client::HostPort;
+use crate::common::output::counted;
 use crate::config::Settings;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::control::problem::ProblemKind;
@@ -357,7 +357,7 @@ fn peer_certificate(ssl: &SslRef) -> Option<PeerCertificate> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::ensemble::connection::probe::parse_members;
+    use crate::ensemble::connection::probe::parse_members;
 
     #[test]
     fn a_port_is_reached_at_the_address_that_it_is_bound_to() {

@@ -7,8 +7,8 @@
 //!   on a terminal also in znode data and in the raw operations of a multi.
 
 use super::DumpError;
-use crate::cli::common::output::Destination;
-use crate::cli::common::txn_text::{kind_name, line};
+use crate::common::output::Destination;
+use crate::common::txn_text::{kind_name, line};
 use crate::disk::{Disk, DiskFile};
 use crate::os::disk::RealDisk;
 use crate::storage::log::read::{HeaderState, SegmentReader, SegmentRecord};

@@ -11,8 +11,8 @@
 pub(super) mod log;
 mod snapshot;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, Destination};
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, Destination};
 use crate::config::settings::Compression;
 use crate::os::clock;
 use crate::storage::SnapshotFile;

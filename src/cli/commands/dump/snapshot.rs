@@ -8,7 +8,7 @@
 
 use super::log::{acl_json, hex};
 use super::{DumpError, snapshot_file};
-use crate::cli::backup::point_in_time::for_each_znode;
+use crate::backup::point_in_time::for_each_znode;
 use crate::os::disk::RealDisk;
 use crate::storage::snapshot::{SnapshotVisitor, read_snapshot};
 use crate::tree::{LoadError, NodeView, Tree, TreeBuilder, TreeConfig};

@@ -11,29 +11,28 @@
 //! * With `--repair`, a file is removed or truncated only after a durable copy of it has been made.
 
 mod startup;
-pub(crate) mod verify;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, counted};
-use crate::cli::common::owner::act_as_owner;
-use crate::cli::common::progress::Progress;
-use crate::cli::host::configuration::OnDisk;
-use crate::cli::host::directories::DataArgs;
-use crate::cli::host::repair::loader::FsckLoader;
-use crate::cli::host::repair::{FsckError, discard, file_name_of};
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, counted};
+use crate::common::owner::act_as_owner;
+use crate::common::progress::Progress;
 use crate::config::{Invocation, LoadRequest, load};
 use crate::disk::Disk;
+use crate::host::configuration::OnDisk;
+use crate::host::directories::DataArgs;
+use crate::host::repair::loader::FsckLoader;
+use crate::host::repair::{FsckError, discard, file_name_of};
 use crate::os::disk::RealDisk;
 use crate::storage::StorageError;
 use crate::storage::error::WithoutRemedy;
 use crate::storage::names::{self, Dirs, SegmentFile, SnapshotFile};
 use crate::storage::recover::{LogWriter, StorageRules, check_restore_finished, lock_dirs};
+use crate::storage::verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 use crate::types::Zxid;
 use clap::Args;
 use startup::{Startup, StartupRules};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use verify::{FileCondition, LogReport, verify_log, verify_snapshot};
 
 /// Verify the logs and snapshots of a data directory
 #[derive(Debug, Clone, Args)]

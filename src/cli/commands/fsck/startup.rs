@@ -1,12 +1,12 @@
 //! Finds out what a server would make of a data directory, by running its recovery without changing any file.
 
-use crate::cli::backup::digest::{self, DigestCheck};
-use crate::cli::backup::offline::extent::measure_history;
-use crate::cli::backup::point_in_time::ReplayRange;
-use crate::cli::common::output::counted;
-use crate::cli::common::progress::Progress;
-use crate::cli::host::repair::loader::FsckLoader;
+use crate::backup::digest::{self, DigestCheck};
+use crate::backup::point_in_time::ReplayRange;
+use crate::common::output::counted;
+use crate::common::progress::Progress;
 use crate::disk::Disk;
+use crate::host::repair::loader::FsckLoader;
+use crate::storage::extent::measure_history;
 use crate::storage::log::coverage::logs_to_replay;
 use crate::storage::log::index::LogIndex;
 use crate::storage::mark::MarkFiles;

@@ -6,8 +6,8 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{Disambiguation, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
-use crate::cli::backup::point::parse_time;
-use crate::cli::common::age::parse_age_ms;
+use crate::backup::point::parse_time;
+use crate::common::age::parse_age_ms;
 use crate::types::java::rfc3339;
 
 /// A year in which every day of the journal's format exists.

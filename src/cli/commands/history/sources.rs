@@ -3,11 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
-use crate::cli::ensemble::connection::ConnectionConfig;
-use crate::cli::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use crate::client::{Blocking, ClientError};
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
+use crate::ensemble::connection::ConnectionConfig;
+use crate::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
 use crate::error::Code;
 use crate::history::journal;
 use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery};

@@ -157,7 +157,7 @@ pub(super) fn text(part: &str) -> String {
 #[cfg(test)]
 const INTRODUCTION: &str = "# Configuration keys
 
-<!-- Generated from the tables in src/config/keys. Do not edit. -->
+<!-- Generated from the tables in src/core/config/keys. Do not edit. -->
 
 These are the keys of Apache ZooKeeper 3.9 and those that Oxkeeper adds, which `oxkeeper keys` also
 prints. A change to a key that is marked

@@ -6,8 +6,8 @@ use std::io::Write as _;
 
 use clap::Args;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output;
+use crate::common::exit::ExitStatus;
+use crate::common::output;
 
 /// Describe the keys of zoo.cfg
 ///

@@ -14,12 +14,12 @@ use std::ops::Range;
 use super::plan::{KeepReason, KeptByReason, Plan, PlannedZnode};
 use super::restore::Restoration;
 use super::undo::{Record, SavedZnode, UndoWriter};
-use crate::cli::acl::text::is_masked;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::limits::{PRUNE_BATCH, WALK_AHEAD};
-use crate::cli::common::pacer::Pacer;
-use crate::cli::common::progress::Progress;
+use crate::acl::text::is_masked;
 use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::limits::{PRUNE_BATCH, WALK_AHEAD};
+use crate::common::pacer::Pacer;
+use crate::common::progress::Progress;
 use crate::error::Code;
 use crate::types::path;
 

@@ -1,7 +1,7 @@
 //! Text files that list children of a parent: the plan that `--plan` writes, and the lists that `--only` and
 //! `--spare` read.
 //!
-//! Each [entry](crate::cli::common::list_file) is a name or a full path. Quotes can hold a name that begins or ends with a space.
+//! Each [entry](crate::common::list_file) is a name or a full path. Quotes can hold a name that begins or ends with a space.
 
 use std::collections::HashSet;
 use std::fs::OpenOptions;
@@ -9,10 +9,10 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
-use crate::cli::common::list_file::read_list;
 use crate::client::{Blocking, ClientError, pipeline};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::common::list_file::read_list;
 use crate::error::Code;
 use crate::types::path;
 

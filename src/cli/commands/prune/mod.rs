@@ -15,15 +15,15 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::backup::live::recreate::{RecreateOptions, exists};
-use crate::cli::backup::notices::EventPrinter;
-use crate::cli::common::age::parse_age_ms;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
-use crate::cli::common::pacer::Pacer;
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
+use crate::backup::live::recreate::{RecreateOptions, exists};
+use crate::backup::notices::EventPrinter;
 use crate::client::{Blocking, ClientError, ConnectString};
+use crate::common::age::parse_age_ms;
+use crate::common::error::{CommandError, sanitize};
+use crate::common::exit::ExitStatus;
+use crate::common::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
+use crate::common::pacer::Pacer;
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
 use crate::os::clock;
 use crate::types::path;

@@ -10,13 +10,13 @@ use std::ops::Range;
 use serde::Serialize;
 
 use super::undo::EarlierRuns;
-use crate::cli::acl::text::is_masked;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
-use crate::cli::common::pacer::Pacer;
-use crate::cli::common::progress::Progress;
-use crate::cli::ensemble::walking::{FetchedZnode, Walk, WalkOptions};
+use crate::acl::text::is_masked;
 use crate::client::Blocking;
+use crate::common::error::CommandError;
+use crate::common::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::common::pacer::Pacer;
+use crate::common::progress::Progress;
+use crate::ensemble::walking::{FetchedZnode, Walk, WalkOptions};
 use crate::types::Stat;
 use crate::types::path::is_at_or_below;
 

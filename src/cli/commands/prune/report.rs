@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::delete::Deletion;
 use super::plan::{KeptByReason, Plan};
-use crate::cli::common::limits::PRUNE_EXAMPLES;
-use crate::cli::common::output::{self, counted};
+use crate::common::limits::PRUNE_EXAMPLES;
+use crate::common::output::{self, counted};
 use crate::types::java::rfc3339;
 use crate::types::text::shell_quote;
 

@@ -6,15 +6,15 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::undo::{Position, Record, UndoReader};
-use crate::cli::backup::live::event::RecreateCounts;
-use crate::cli::backup::live::recreate::{RecreateOptions, Recreator, Znode, exists};
-use crate::cli::backup::live::sequence::CounterAdvancer;
-use crate::cli::backup::live::versions::{VersionCounts, VersionRaiser};
-use crate::cli::backup::notices::EventPrinter;
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::output::{self, counted};
-use crate::cli::common::progress::Progress;
+use crate::backup::live::event::RecreateCounts;
+use crate::backup::live::recreate::{RecreateOptions, Recreator, Znode, exists};
+use crate::backup::live::sequence::CounterAdvancer;
+use crate::backup::live::versions::{VersionCounts, VersionRaiser};
+use crate::backup::notices::EventPrinter;
 use crate::client::Blocking;
+use crate::common::error::{CommandError, sanitize};
+use crate::common::output::{self, counted};
+use crate::common::progress::Progress;
 use crate::types::CreateMode;
 use crate::types::path::is_at_or_below;
 

@@ -3,8 +3,8 @@
 use super::components::Components;
 use super::list::ChildList;
 use super::plan::{KeepReason, PlannedZnode};
-use crate::cli::common::error::CommandError;
 use crate::client::Blocking;
+use crate::common::error::CommandError;
 
 /// The lists on the command line.
 pub(super) struct Selection {

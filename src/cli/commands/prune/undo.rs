@@ -19,9 +19,9 @@ use bytes::Bytes;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
-use crate::cli::backup::live::sequence::{ChildSummary, SequenceCounter, counter_of};
-use crate::cli::common::error::{CommandError, sanitize};
+use crate::backup::live::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
+use crate::common::error::{CommandError, sanitize};
 use crate::types::{Acl, Id, Stat};
 
 /// Maximum size of an undo record, in bytes. It has room for 190 times the default `jute.maxbuffer`.

@@ -8,8 +8,8 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::cli::common::progress::Progress;
-use crate::cli::host::redaction::redactor::Redactor;
+use crate::common::progress::Progress;
+use crate::host::redaction::redactor::Redactor;
 use crate::os::clock;
 
 /// The redacted files of a report, and the reasons why it is incomplete.

@@ -9,9 +9,9 @@ use std::path::Path;
 use jiff::Timestamp;
 
 use super::bundle::Bundle;
-use crate::cli::host::local_server::{ServerProcess, system_file};
+use crate::host::local_server::{ServerProcess, system_file};
 use crate::os::clock;
-use crate::types::version::LONG_VERSION;
+use crate::version::LONG_VERSION;
 
 /// Maximum number of files that a report lists for one directory, which may never have been purged.
 const REPORT_LISTED_FILES: usize = 10_000;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::bundle::Bundle;
 use super::host;
-use crate::cli::commands::status;
-use crate::cli::commands::status::survey::{self, EnsembleSurvey, SurveyOptions};
-use crate::cli::ensemble::connection::ConnectionConfig;
 use crate::client::{HostPort, Tcp, TlsConnector, four_letter_word_via};
+use crate::commands::status;
+use crate::commands::status::survey::{self, EnsembleSurvey, SurveyOptions};
 use crate::config::Settings;
+use crate::ensemble::connection::ConnectionConfig;
 use crate::limits::FOUR_LETTER_ANSWER;
 
 /// With HTTP/1.0, the reply is not chunked and ends with the connection, like that to a four-letter word.

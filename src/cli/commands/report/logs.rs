@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::bundle::Bundle;
-use crate::cli::host::configuration::unquote;
-use crate::cli::host::local_server::ServerProcess;
-use crate::cli::host::redaction::redactor::read_text;
 use crate::config::properties::parse_properties;
 use crate::config::shell::parse_assignments;
+use crate::host::configuration::unquote;
+use crate::host::local_server::ServerProcess;
+use crate::host::redaction::redactor::read_text;
 
 /// Returns the log files of the server that reads `config`. `command` is its command line, if that is known.
 pub(super) fn locate(config: &Path, command: &[String], process: Option<&ServerProcess>) -> Vec<PathBuf> {

@@ -20,19 +20,19 @@ use clap::Args;
 
 use super::check;
 use super::status::survey::SurveyOptions;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, counted};
-use crate::cli::ensemble::connection::survey::parse_member;
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
-use crate::cli::host::configuration::ConfigArgs;
-use crate::cli::host::configuration::default_config;
-use crate::cli::host::local_server::ServerProcess;
-use crate::cli::host::redaction::redactor::Redactor;
-use crate::cli::host::redaction::settings;
-use crate::cli::host::service::{Assessment, ServiceArgs};
 use crate::client::HostPort;
+use crate::common::error::CommandError;
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, counted};
 use crate::config::Settings;
+use crate::ensemble::connection::survey::parse_member;
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
+use crate::host::configuration::ConfigArgs;
+use crate::host::configuration::default_config;
+use crate::host::local_server::ServerProcess;
+use crate::host::redaction::redactor::Redactor;
+use crate::host::redaction::settings;
+use crate::host::service::{Assessment, ServiceArgs};
 use bundle::Bundle;
 
 /// How much of each log `oxkeeper report` includes by default, in MiB. Compressed, this fits into an email.

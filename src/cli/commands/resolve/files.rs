@@ -1,15 +1,15 @@
 //! Handles a member that waits because of the condition of its own files.
 
-use crate::cli::backup::offline::directory::unused_suffix;
-use crate::cli::backup::offline::extent::{Extent, measure_history};
-use crate::cli::backup::offline::staging::create_directory;
-use crate::cli::common::error::CommandError;
-use crate::cli::host::repair;
+use crate::backup::offline::directory::unused_suffix;
+use crate::backup::offline::staging::create_directory;
+use crate::common::error::CommandError;
 use crate::config::settings::Compression;
 use crate::disk::Disk as _;
+use crate::host::repair;
 use crate::os::disk::RealDisk;
 use crate::replica::Rebuild;
 use crate::storage::error::WithoutRemedy;
+use crate::storage::extent::{Extent, measure_history};
 use crate::storage::names::SegmentFile;
 use crate::storage::recover::{record_longer_history, recorded_last};
 use crate::storage::side_files::{read_lineage, replace_lineage};

@@ -6,12 +6,12 @@
 
 mod files;
 
-use crate::cli::backup::offline::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
-use crate::cli::backup::offline::staging::Staging;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::owner::act_as_owner;
-use crate::cli::host::directories::DataArgs;
+use crate::backup::offline::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
+use crate::backup::offline::staging::Staging;
+use crate::common::error::CommandError;
+use crate::common::exit::ExitStatus;
+use crate::common::owner::act_as_owner;
+use crate::host::directories::DataArgs;
 use crate::lineage::{Conflict, ConflictKind, HistorySummary, SpanOrigin};
 use crate::os::disk::RealDisk;
 use crate::storage::Dirs;

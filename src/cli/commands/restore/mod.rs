@@ -13,18 +13,18 @@ mod report;
 pub(super) mod subtree;
 mod whole;
 
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::choice::{Candidates, open_verified};
-use crate::cli::backup::deletions;
-use crate::cli::backup::notices;
-use crate::cli::backup::point::{self, PointSpec};
-use crate::cli::common::error::CommandError;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
-use crate::cli::common::output::warn_if_redundant;
-use crate::cli::common::progress::Progress;
-use crate::cli::ensemble::connection::ConnectionArgs;
-use crate::cli::host::directories::DataArgs;
+use crate::backup::archive::Archive;
+use crate::backup::choice::{Candidates, open_verified};
+use crate::backup::deletions;
+use crate::backup::notices;
+use crate::backup::point::{self, PointSpec};
+use crate::common::error::CommandError;
+use crate::common::exit::ExitStatus;
+use crate::common::limits::{BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS};
+use crate::common::output::warn_if_redundant;
+use crate::common::progress::Progress;
+use crate::ensemble::connection::ConnectionArgs;
+use crate::host::directories::DataArgs;
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use clap::Args;
@@ -110,7 +110,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     json: bool,
     /// Set a system property of the ZooKeeper Java client
-    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::cli::ensemble::connection::HEADING)]
+    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = crate::ensemble::connection::HEADING)]
     property: Vec<String>,
     /// The ensemble to connect to for `--subtree`, and the credentials.
     #[command(flatten)]

@@ -2,8 +2,8 @@
 
 use super::RestoreArgs;
 use super::report::Report;
-use crate::cli::backup::offline::older::{AcceptedState, accept_older};
-use crate::cli::common::error::CommandError;
+use crate::backup::offline::older::{AcceptedState, accept_older};
+use crate::common::error::CommandError;
 
 pub(super) fn accept(args: &RestoreArgs, report: &mut Report) -> Result<(), CommandError> {
     let dirs = args.data.prepare_replacement()?;

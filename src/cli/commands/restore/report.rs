@@ -1,6 +1,6 @@
 //! The output of `restore`. Text is printed as the work proceeds, and JSON as one document at the end.
 
-use crate::cli::backup::digest::Unverified;
+use crate::backup::digest::Unverified;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 

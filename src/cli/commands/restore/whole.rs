@@ -2,17 +2,17 @@
 
 use super::RestoreArgs;
 use super::report::Report;
-use crate::cli::backup::archive::Archive;
-use crate::cli::backup::coverage::Verification;
-use crate::cli::backup::digest::Unverified;
-use crate::cli::backup::notices::tree_size;
-use crate::cli::backup::offline::directory::refuse_if_in_use;
-use crate::cli::backup::offline::whole::{find_existing_data, myid_to_write, replace_data, restored_epoch};
-use crate::cli::backup::point::RestorePoint;
-use crate::cli::common::error::CommandError;
-use crate::cli::common::progress::Progress;
-use crate::cli::host::configuration::OnDisk;
+use crate::backup::archive::Archive;
+use crate::backup::coverage::Verification;
+use crate::backup::digest::Unverified;
+use crate::backup::notices::tree_size;
+use crate::backup::offline::directory::refuse_if_in_use;
+use crate::backup::offline::whole::{find_existing_data, myid_to_write, replace_data, restored_epoch};
+use crate::backup::point::RestorePoint;
+use crate::common::error::CommandError;
+use crate::common::progress::Progress;
 use crate::config::{Invocation, LoadRequest, load};
+use crate::host::configuration::OnDisk;
 use crate::os::disk::RealDisk;
 use crate::storage::names::Dirs;
 use std::path::Path;

@@ -15,7 +15,7 @@ use crate::config::properties::{PropertyEntry, parse_properties};
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::os::log::LogFormat;
 
-use crate::cli::host::configuration::{OnDisk, unquote};
+use crate::host::configuration::{OnDisk, unquote};
 
 /// The settings in the logging file. A key that is absent or empty is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

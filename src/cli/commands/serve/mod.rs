@@ -21,15 +21,18 @@ use clap::Args;
 use tracing::{Level, error, info, warn};
 
 use super::check::warn_about_names;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::{ConfigArgs, OnDisk};
+use crate::common::exit::ExitStatus;
 use crate::config::report::{KeyReport, KeyVerdict, changed_keys};
 use crate::config::{Findings, LoadedConfig, Settings, Severity, load};
+use crate::host::configuration::{ConfigArgs, OnDisk};
 use crate::kerberos::configure_server;
 use crate::os::log::{LogFileOptions, LogFormat, LogGuard, LogLevel, LogOptions, install};
 use crate::server;
 use crate::server::lifecycle::reload::ReloadedConfig;
 use logging::{Logging, LoggingError};
+
+/// The server has one log, in which all targets begin with `oxkeeper::`.
+const LOG_TARGET: &str = "oxkeeper::cli::serve";
 
 /// Run a server in the foreground
 #[derive(Debug, Clone, Args)]
@@ -125,7 +128,7 @@ impl ServeArgs {
         let mut fresh = ReloadedConfig { failures, ..ReloadedConfig::default() };
         let level = self.logging().map(|file| self.level(&file, &loaded)).map_err(|e| e.to_string());
         if let Err(why) = level.and_then(|level| log.set_level(&level).map_err(|e| e.to_string())) {
-            warn!("reload: {why}; the log level is unchanged");
+            warn!(target: LOG_TARGET, "reload: {why}; the log level is unchanged");
             fresh.failures.push(format!("{why}; the log level is unchanged"));
         }
         log_findings(&loaded.findings);
@@ -192,15 +195,14 @@ pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> Exit
         }
     };
     if !has_log_file && (args.log_file_size.is_some() || args.log_file_count.is_some()) {
-        warn!("--log-file-size and --log-file-count have no effect without a log file; add --log-file");
+        warn!(target: LOG_TARGET, "--log-file-size and --log-file-count have no effect without a log file; add --log-file");
     }
     if !is_zone_known {
-        warn!(
-            "user.timezone names an unknown time zone, so the system's is used; use a name such as Asia/Shanghai"
+        warn!(target: LOG_TARGET, "user.timezone names an unknown time zone, so the system's is used; use a name such as Asia/Shanghai"
         );
     }
     for warning in &additions.warnings {
-        warn!("{warning}");
+        warn!(target: LOG_TARGET, "{warning}");
     }
     let code = match chosen {
         Ok(()) => serve(args, additions, loaded, &log),
@@ -242,7 +244,7 @@ fn serve(
 /// instead.
 fn report_error(error: &dyn Display) {
     if tracing::enabled!(Level::ERROR) {
-        error!("{error}");
+        error!(target: LOG_TARGET, "{error}");
     } else {
         eprintln!("oxkeeper serve: {error}");
     }
@@ -252,8 +254,8 @@ fn log_findings(findings: &Findings) {
     for finding in &findings.0 {
         match finding.severity {
             Severity::Error => report_error(finding),
-            Severity::Warning => warn!("{finding}"),
-            Severity::Note => info!("{finding}"),
+            Severity::Warning => warn!(target: LOG_TARGET, "{finding}"),
+            Severity::Note => info!(target: LOG_TARGET, "{finding}"),
         }
     }
 }

@@ -7,7 +7,7 @@ use openssl::error::ErrorStack;
 
 use super::adopted::site::{KEYS, NotAdopted};
 use super::names::Host;
-use crate::cli::common::exit::ExitStatus;
+use crate::common::exit::ExitStatus;
 use crate::tls::TlsError;
 
 #[derive(Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use super::plan::{GeneratedPolicies, MRS_PORT, Member, Preset, SetupPlan, TLS_PO
 use super::session_secret::SESSION_SECRET;
 use super::site_settings;
 use super::template::fill;
-use crate::cli::host::layout::InstallLayout;
+use crate::host::layout::InstallLayout;
 
 /// Returns the configuration files and scripts for one host, with the settings in `site`.
 pub(super) fn files(

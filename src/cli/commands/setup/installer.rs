@@ -6,8 +6,8 @@ use super::plan::{Member, Preset, SetupPlan};
 use super::session_secret::SESSION_SECRET;
 use super::stores::KEY_STORE;
 use super::template::fill;
-use crate::cli::host::layout::InstallLayout;
 use crate::config::keys;
+use crate::host::layout::InstallLayout;
 use crate::types::text::shell_quote;
 
 pub(super) const DROP_INS: &str = "/etc/systemd/system/oxkeeper.service.d";

@@ -32,7 +32,7 @@ mod withheld;
 
 use std::path::Path;
 
-use crate::cli::common::exit::ExitStatus;
+use crate::common::exit::ExitStatus;
 pub(crate) use args::SetupArgs;
 use clients::ClientAccess;
 use directory::{CA_CERTIFICATE, Directory, File};

@@ -9,7 +9,7 @@ use super::adopted::site::AdoptedSite;
 use super::authority::KeyType;
 use super::error::SetupError;
 use super::names::{Host, Realm, User};
-use crate::cli::host::layout::{self, InstallLayout};
+use crate::host::layout::{self, InstallLayout};
 
 /// The highest server ID that is assigned. TTL znodes require server IDs of at most 254.
 const HIGHEST_ID: u64 = 254;

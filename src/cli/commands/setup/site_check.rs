@@ -9,10 +9,10 @@ use super::error::SetupError;
 use super::plan::Member;
 use super::report::Warnings;
 use super::site_settings::{self, SiteFile};
-use crate::cli::ensemble::stage::StageConflict;
 use crate::config::finding::Finding;
 use crate::config::properties::parse_properties;
 use crate::config::{ConfigFileReader, LoadRequest, LoadedConfig, Severity, keys, load};
+use crate::ensemble::stage::StageConflict;
 
 const CONFIG: &str = "zoo.cfg";
 

@@ -14,8 +14,8 @@ use super::names::{Realm, User};
 use super::*;
 use crate::auth::policy::{AccessControl, Client};
 use crate::auth::{AclCaller, Providers};
-use crate::cli::host::configuration::ConfigArgs;
 use crate::config::Settings;
+use crate::host::configuration::ConfigArgs;
 use crate::types::{Id, perms};
 
 const THREE: &str = "--realm EXAMPLE.COM ZK1.example.com zk2.example.com zk3.example.com";

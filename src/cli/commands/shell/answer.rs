@@ -8,9 +8,9 @@
 //!   a character, the shell fails.
 //! * JSON output is one object per line, and goes only to standard output.
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, Destination};
 use crate::client::{ClientError, WatchedEvent};
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, Destination};
 use crate::error::Code;
 use crate::os::zone::LocalTime;
 use crate::types::text::{escape, escape_lines};

@@ -9,7 +9,7 @@ use super::complete::{ShellCompleter, children_of};
 use super::link::EditedLine;
 use super::options::split_commands;
 use super::{LoopAction, Shell, locale};
-use crate::cli::common::output;
+use crate::common::output;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{ColorMode, CompletionType, Config, Editor};

@@ -5,11 +5,11 @@
 //! * Events that arrived before a reply are printed before the output of the command that received the reply.
 
 use super::answer::{ShellOutput, ShellPrinter};
-use crate::cli::common::output;
 use crate::client::{
     Blocking, Client, ClientConfig, ClientError, EventType, Events, Queueing, SessionState, WatchedEvent,
     wait_for_reply,
 };
+use crate::common::output;
 use std::future::Future;
 use std::io::Write as _;
 use std::sync::Arc;

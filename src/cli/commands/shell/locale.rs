@@ -11,7 +11,7 @@ pub(super) fn chinese_charset() -> Option<Charset> {
 }
 
 /// Decodes a line or an argument. Returns `None` if it is malformed, because a znode would get another name.
-pub(in crate::cli) fn decode_input(bytes: &[u8]) -> Option<String> {
+pub(crate) fn decode_input(bytes: &[u8]) -> Option<String> {
     decode(bytes, chinese_charset())
 }
 

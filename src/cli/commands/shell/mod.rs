@@ -23,10 +23,10 @@ mod walk;
 mod watching;
 mod writes;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, report_write_error};
 use crate::client::properties::JAAS_CONFIG;
 use crate::client::{Client, ClientError};
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, report_write_error};
 use answer::{ShellError, ShellOutput, ShellPrinter};
 use link::{EventPrinter, ShellSession};
 pub(crate) use startup::EXAMPLES;

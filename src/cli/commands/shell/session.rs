@@ -4,7 +4,7 @@ use super::Shell;
 use super::answer::{ShellError, ShellOutput};
 use super::options::ParsedCommand;
 use crate::config::properties::parse_properties;
-use crate::types::version::FULL_VERSION;
+use crate::version::FULL_VERSION;
 
 /// `addauth`: adds an identity to the session.
 ///

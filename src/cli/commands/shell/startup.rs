@@ -3,13 +3,13 @@
 //! The shell accepts the options of `ZooKeeperMain` in addition to Oxkeeper's connection options. Unlike
 //! `ZooKeeperMain`, it rejects unknown options: a misspelled `-server` would send a command to another server.
 
-use crate::cli::common::error::sanitize;
-use crate::cli::ensemble::connection::{ConnectionConfig, TlsArgs, has_profile};
 use crate::client::properties::SASL_ENABLED;
 use crate::client::{ClientConfig, ClientError, LoginOptions, Queueing};
+use crate::common::error::sanitize;
 use crate::config::Secret;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
+use crate::ensemble::connection::{ConnectionConfig, TlsArgs, has_profile};
 use crate::kerberos::initiator::Initiator;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

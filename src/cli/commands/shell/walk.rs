@@ -2,8 +2,8 @@
 
 use super::Shell;
 use super::answer::ShellError;
-use crate::cli::common::limits::WALK_AHEAD;
 use crate::client::pipeline;
+use crate::common::limits::WALK_AHEAD;
 use crate::error::Code;
 
 /// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a

@@ -6,7 +6,7 @@
 use super::Shell;
 use super::answer::{ShellError, ShellOutput};
 use super::options::ParsedCommand;
-use crate::cli::acl::syntax;
+use crate::acl::syntax;
 use crate::client::{ClientError, CreateOptions, MultiOperation};
 use crate::error::Code;
 use crate::types::mode::MAX_TTL;

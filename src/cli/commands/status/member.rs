@@ -7,13 +7,13 @@
 //! * The command does not create or change anything.
 
 use super::problems;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::ensemble::connection::probe::{ProbeFailure, Prober};
-use crate::cli::ensemble::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use crate::client::{ClientError, ConnectString, HostPort};
+use crate::common::exit::ExitStatus;
 use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::properties::parse_properties;
 use crate::control::problem::Impact;
+use crate::ensemble::connection::probe::{ProbeFailure, Prober};
+use crate::ensemble::connection::{ConnectionArgs, ConnectionConfig, Transport, read_settings};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;

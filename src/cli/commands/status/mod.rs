@@ -22,12 +22,12 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output;
-use crate::cli::ensemble::connection::survey::parse_member;
-use crate::cli::ensemble::connection::survey::{SurveyError, SurveyOptions};
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::client::HostPort;
+use crate::common::exit::ExitStatus;
+use crate::common::output;
+use crate::ensemble::connection::survey::parse_member;
+use crate::ensemble::connection::survey::{SurveyError, SurveyOptions};
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use member::OutputStyle;
 use report::EnsembleHealth;
 use turned_away::LocalRefusals;

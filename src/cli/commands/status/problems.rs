@@ -5,13 +5,13 @@ use std::io;
 
 use super::leases;
 use super::secrets;
-use crate::cli::ensemble::connection::probe::{CLOSED, ProbeFailure, ProbeResult, Prober};
 use crate::client::{HostPort, sanitize};
 use crate::control::headroom::Headroom;
 use crate::control::problem::{
     ABSTENTION_LABEL, ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED,
 };
 use crate::control::turned_away::RecentCounts;
+use crate::ensemble::connection::probe::{CLOSED, ProbeFailure, ProbeResult, Prober};
 
 /// Maximum number of problems that are read from one server.
 const MAX_PROBLEMS: usize = 100;

@@ -5,13 +5,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::problems::{self, SelfReport};
-use crate::cli::ensemble::connection::ConnectionConfig;
-use crate::cli::ensemble::connection::probe::{ProbeResult, Prober};
-pub(crate) use crate::cli::ensemble::connection::survey::SurveyOptions;
-use crate::cli::ensemble::connection::survey::{self, MemberSource, MemberSurvey, SurveyError};
 use crate::client::HostPort;
 use crate::config::Settings;
 use crate::config::quorum::Ensemble;
+use crate::ensemble::connection::ConnectionConfig;
+use crate::ensemble::connection::probe::{ProbeResult, Prober};
+pub(crate) use crate::ensemble::connection::survey::SurveyOptions;
+use crate::ensemble::connection::survey::{self, MemberSource, MemberSurvey, SurveyError};
 use crate::types::Zxid;
 
 /// How long a member may take to reach the zxid that the leader reported. A member that takes longer is

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::problems::SelfReport;
 use crate::admin::console::units;
-use crate::cli::common::output::counted;
+use crate::common::output::counted;
 use crate::control::headroom::{Headroom, Load};
 use crate::control::problem::{Impact, ProblemKind, Urgency};
 

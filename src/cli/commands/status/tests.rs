@@ -4,11 +4,11 @@ use super::problems;
 use super::report::{EnsembleHealth, SiteRole};
 use super::survey::{EnsembleSurvey, KerberosUse, SiteMembers};
 use super::table;
-use crate::cli::ensemble::connection::probe::{ProbeFailure, ProbeResult, parse_members};
-use crate::cli::ensemble::connection::survey::MemberSource;
 use crate::client::parse_pairs;
 use crate::control::headroom::{Headroom, Load};
 use crate::control::problem::{Impact, ProblemKind, RestartRisk};
+use crate::ensemble::connection::probe::{ProbeFailure, ProbeResult, parse_members};
+use crate::ensemble::connection::survey::MemberSource;
 
 const LEADER_ZXID: &str = "0x200000009";
 

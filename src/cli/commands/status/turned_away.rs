@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::cli::common::output::counted;
-use crate::cli::ensemble::connection::read_settings;
-use crate::cli::host::local_server::{self, ServerProcess};
+use crate::common::output::counted;
 use crate::control::client_facts::FactsQuery;
 use crate::control::turned_away::{Cause, NamedCount, RECENT_MINUTES, RecentCount, RefusalSummary};
+use crate::ensemble::connection::read_settings;
+use crate::host::local_server::{self, ServerProcess};
 use crate::types::text::escape;
 
 pub(super) fn warning(cause: Cause, recent: RecentCount) -> String {

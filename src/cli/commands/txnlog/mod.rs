@@ -20,9 +20,9 @@ use crate::limits::SNAPSHOT_RECORD_BYTES;
 use crate::storage::log::format::{END, HEADER, MAGIC};
 use crate::txn;
 
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output::{self, Destination};
-use crate::cli::common::txn_text::line;
+use crate::common::exit::ExitStatus;
+use crate::common::output::{self, Destination};
+use crate::common::txn_text::line;
 
 const USAGE: &str = "\
 usage: TxnLogToolkit [-dhrvc] <txn_log_file_name> (-z <zxid>)

@@ -5,27 +5,27 @@
 
 mod report;
 
-use crate::cli::backup::archive::manifest::parse_zxid;
-use crate::cli::backup::archive::{Archive, source};
-use crate::cli::backup::choice::{Candidates, open_verified};
-use crate::cli::backup::deletions::{self, Deletion};
-use crate::cli::backup::digest::Unverified;
-use crate::cli::backup::live::deleted::{self, DeletedNodes, Role};
-use crate::cli::backup::live::recreate::{RecreateOptions, Recreator, exists};
-use crate::cli::backup::live::sequence::CounterAdvancer;
-use crate::cli::backup::live::versions::VersionRaiser;
-use crate::cli::backup::notices::{self, EventPrinter};
-use crate::cli::common::error::{CommandError, sanitize};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::limits::{
+use crate::backup::archive::manifest::parse_zxid;
+use crate::backup::archive::{Archive, source};
+use crate::backup::choice::{Candidates, open_verified};
+use crate::backup::deletions::{self, Deletion};
+use crate::backup::digest::Unverified;
+use crate::backup::live::deleted::{self, DeletedNodes, Role};
+use crate::backup::live::recreate::{RecreateOptions, Recreator, exists};
+use crate::backup::live::sequence::CounterAdvancer;
+use crate::backup::live::versions::VersionRaiser;
+use crate::backup::notices::{self, EventPrinter};
+use crate::client::{Blocking, ClientError, ConnectString};
+use crate::common::error::{CommandError, sanitize};
+use crate::common::exit::ExitStatus;
+use crate::common::limits::{
     BULK_WRITE_RATE, RESTORE_SEQUENCE_STEPS, RESTORE_VERSION_STEPS, UNDELETE_LISTED,
 };
-use crate::cli::common::output::{self, counted};
-use crate::cli::common::progress::Progress;
-use crate::cli::ensemble::connection::{ConnectionArgs, HEADING};
-use crate::cli::host::directories::DataArgs;
-use crate::client::{Blocking, ClientError, ConnectString};
+use crate::common::output::{self, counted};
+use crate::common::progress::Progress;
+use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
+use crate::host::directories::DataArgs;
 use crate::os::disk::RealDisk;
 use crate::types::java::rfc3339;
 use crate::types::{CreateMode, Zxid, path};

@@ -1,13 +1,13 @@
 //! The plan or the result of `undelete`, as text and as JSON.
 
-use crate::cli::backup::deletions::Deletion;
-use crate::cli::backup::digest::Unverified;
-use crate::cli::backup::live::event::RecreateCounts;
-use crate::cli::backup::live::sequence::CounterCounts;
-use crate::cli::backup::live::versions::VersionCounts;
-use crate::cli::backup::notices::shortfalls;
-use crate::cli::common::limits::UNDELETE_LISTED;
-use crate::cli::common::output::counted;
+use crate::backup::deletions::Deletion;
+use crate::backup::digest::Unverified;
+use crate::backup::live::event::RecreateCounts;
+use crate::backup::live::sequence::CounterCounts;
+use crate::backup::live::versions::VersionCounts;
+use crate::backup::notices::shortfalls;
+use crate::common::limits::UNDELETE_LISTED;
+use crate::common::output::counted;
 use crate::types::java::rfc3339;
 use serde_json::{Value, json};
 use std::io::{self, Write};

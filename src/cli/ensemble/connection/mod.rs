@@ -29,15 +29,15 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::cli::host::configuration::{
-    ConfigArgs, OnDisk, announce, default_config, installed_config, member_config,
-};
 use crate::client::properties;
 use crate::client::{
     Blocking, ClientConfig, ClientError, ConnectString, Connector, DEFAULT_PORT, HostPort, LoginOptions,
     SECURE, Tcp, TlsConnector,
 };
 use crate::config::{Secret, Settings, load};
+use crate::host::configuration::{
+    ConfigArgs, OnDisk, announce, default_config, installed_config, member_config,
+};
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 pub(crate) use addresses::{Transport, identify, member_addresses};

@@ -5,12 +5,12 @@
 use std::path::{Path, PathBuf};
 
 use super::{ConnectionConfig, TlsArgs};
-use crate::cli::host::configuration::OnDisk;
 use crate::client::properties;
 use crate::client::{ClientError, LoginOptions};
 use crate::config::ConfigFileReader as _;
 use crate::config::finding::clip;
 use crate::config::properties::parse_properties;
+use crate::host::configuration::OnDisk;
 use crate::limits::CONFIG_MAX_BYTES;
 
 const VARIABLE: &str = "OXKEEPER_PROFILE";
@@ -109,7 +109,7 @@ impl ConnectionConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::ensemble::connection::ConnectionArgs;
+    use crate::ensemble::connection::ConnectionArgs;
 
     const PROFILE: &str =
         "\u{feff}# admin\r\nserver = zk1:2281,zk2:2281\r\ntls-ca=../ca.pem\nkeytab=/k\nprincipal=admin@R\n";

@@ -11,8 +11,8 @@ use super::addresses::{all_addresses, local_address};
 use super::credentials::requires_sasl;
 use super::probe::{ProbeFailure, ProbeResult, Prober, read_members};
 use super::{ConnectionConfig, Transport, identify, join, member_addresses};
-use crate::cli::common::output::warn_if_redundant;
 use crate::client::{Blocking, ClientError, ConnectString, HostPort};
+use crate::common::output::warn_if_redundant;
 use crate::config::quorum::Ensemble;
 use crate::limits::OUTGOING_HARD;
 

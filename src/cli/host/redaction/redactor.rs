@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
-use crate::cli::host::configuration::OnDisk;
 use crate::config::ConfigFileReader as _;
 use crate::config::properties::decode_text;
+use crate::host::configuration::OnDisk;
 use crate::limits::CONFIG_MAX_BYTES;
 use crate::types::text::escape_lines;
 

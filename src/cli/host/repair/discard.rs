@@ -9,7 +9,7 @@
 
 use super::loader::FsckLoader;
 use super::{FsckError, file_name_of};
-use crate::cli::common::owner::as_invoking_user;
+use crate::common::owner::as_invoking_user;
 use crate::disk::{Disk, DiskFile};
 use crate::storage::error::{DamageLocation, WithoutRemedy};
 use crate::storage::log::format::HEADER;

@@ -4,7 +4,7 @@
 //! is correct. Rebuilding also allows the digests recorded in the log to be compared with those of the
 //! resulting tree. The work is done by `Rebuild`, the same code that a server runs at startup.
 
-use crate::cli::common::progress::Progress;
+use crate::common::progress::Progress;
 use crate::lineage::Authorship;
 use crate::replica::{DigestDifference, Rebuild, RebuildError};
 use crate::storage::{DatabaseLoader, EmptySnapshot, SnapshotFile, SnapshotInfo, SnapshotVisitor};

@@ -6,8 +6,8 @@ pub(crate) mod loader;
 use std::io;
 use std::path::Path;
 
-use crate::cli::common::error::CommandError;
-use crate::cli::common::output;
+use crate::common::error::CommandError;
+use crate::common::output;
 use crate::os::disk::RealDisk;
 use crate::storage::{Dirs, StorageError};
 

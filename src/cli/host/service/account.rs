@@ -13,8 +13,8 @@ use rustix::thread::{
     set_thread_res_uid,
 };
 
-use crate::cli::common::owner::groups_of;
-use crate::cli::host::systemd::unit::Unit;
+use crate::common::owner::groups_of;
+use crate::host::systemd::unit::Unit;
 use crate::storage::names;
 
 /// The capabilities that let root ignore the permissions of files.

@@ -8,8 +8,8 @@ use rustix::process::getuid;
 
 use super::paths::{self, Need, Obstacle};
 use super::sandbox::{Mount, Sandbox};
-use crate::cli::host::systemd::unit::Unit;
 use crate::config::{Settings, Severity};
+use crate::host::systemd::unit::Unit;
 use crate::kerberos::configure_library;
 use crate::os::secrecy::{exposed, is_readable_by_other_group};
 use crate::server::ServerFailure;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::cli::host::systemd::unit::Unit;
+use crate::host::systemd::unit::Unit;
 use crate::server::lifecycle::private_tmp::resolve;
 
 /// How a path appears to the service. The text is the setting that restricts it.

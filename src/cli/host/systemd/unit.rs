@@ -229,7 +229,7 @@ pub(crate) fn words(value: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::host::systemd::host::Hierarchy;
+    use crate::host::systemd::host::Hierarchy;
 
     #[test]
     fn only_directives_that_the_host_applies_count() {

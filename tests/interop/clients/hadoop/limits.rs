@@ -4,8 +4,8 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;
 
-use oxkeeper::jute::Writer;
-use oxkeeper::proto::{ConnectRequest, FrameBuilder, OpCode, Request};
+use oxkeeper_core::jute::Writer;
+use oxkeeper_core::proto::{ConnectRequest, FrameBuilder, OpCode, Request};
 
 use super::actor::Actor;
 use super::field::Tools;

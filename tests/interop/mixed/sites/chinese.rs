@@ -6,8 +6,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use oxkeeper::client::{Blocking, ClientError};
-use oxkeeper::error::Code;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::tree::connect;
 

@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use oxkeeper::proto::{CreateKind, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::proto::{CreateKind, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use super::hosts::Hosts;
 use crate::support::dirs::Dir;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
-use oxkeeper::types::{Acl, CreateMode, Id, perms};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
 
 use crate::support::ensemble::check::FinalZnode;
 use crate::support::ensemble::load::{KEYS, ROOT};

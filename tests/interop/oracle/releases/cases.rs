@@ -3,8 +3,8 @@
 
 use std::io;
 
-use oxkeeper::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Request};
-use oxkeeper::types::{Acl, Id, perms};
+use oxkeeper_core::proto::{AddWatchMode, CreateKind, MultiOp, OpCode, Request};
+use oxkeeper_core::types::{Acl, Id, perms};
 
 use super::super::decode::{self, Mask};
 use super::survey::Observations;

@@ -3,9 +3,9 @@
 //! A request that only one of the servers accepts would make their trees or watches diverge, and hide every
 //! later difference. Such requests are left out here, and `cases.rs` has an example of each.
 
-use oxkeeper::jute::Reader;
-use oxkeeper::proto::{AddWatchMode, CreateKind, OpCode, Request};
-use oxkeeper::types::{Acl, perms};
+use oxkeeper_core::jute::Reader;
+use oxkeeper_core::proto::{AddWatchMode, CreateKind, OpCode, Request};
+use oxkeeper_core::types::{Acl, perms};
 
 use super::super::make::{self, Profile};
 use super::super::pilot::ScriptRunner;

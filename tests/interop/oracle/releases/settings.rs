@@ -2,7 +2,7 @@
 
 use std::io;
 
-use oxkeeper::types::perms;
+use oxkeeper_core::types::perms;
 
 use super::cases::{Client, acl};
 use super::survey::{Observations, Subject, Survey};

@@ -1,7 +1,7 @@
 //! Observes the four-letter words of a leader and a follower as a monitoring script parses them: which fields
 //! they have, and whether a value is an integer, a decimal or text.
 
-use oxkeeper::proto::{OpCode, Request};
+use oxkeeper_core::proto::{OpCode, Request};
 
 use super::survey::{Observations, Subject, Survey};
 use crate::support::ensemble::{Group, Plan};

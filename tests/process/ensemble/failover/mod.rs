@@ -13,8 +13,8 @@ mod soak;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Client, ClientConfig, ClientError, Events};
-use oxkeeper::error::Code;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::types::{Acl, CreateMode};
 use tokio::runtime::Runtime;
 
 use crate::support::ensemble::Group;
@@ -81,7 +81,7 @@ fn epoch(group: &mut Group, id: u64) -> u32 {
         zxid = group.member(id).zxid();
         zxid.is_some()
     });
-    oxkeeper::types::Zxid(zxid.expect("it was waited for")).epoch()
+    oxkeeper_core::types::Zxid(zxid.expect("it was waited for")).epoch()
 }
 
 /// Formats the median and the maximum of `durations`.

@@ -17,9 +17,9 @@ use oxkeeper::client::{
     Client, ClientAuthenticator, ClientConfig, ClientError, EventType, Events, KeeperState, LoginOptions,
     MultiOperation, OpResult, SECURE, TlsConnector,
 };
-use oxkeeper::error::Code;
-use oxkeeper::proto::AddWatchMode;
-use oxkeeper::types::{Acl, CreateMode, Stat};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::proto::AddWatchMode;
+use oxkeeper_core::types::{Acl, CreateMode, Stat};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

@@ -11,7 +11,7 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::{Client, Events, KeeperState};
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::{LONG_HOLD, LONG_SESSION, RETRY, connect, ensure, must, others, retry, runtime, summary};
 use crate::need;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use oxkeeper::client::MultiOperation;
-use oxkeeper::types::{Acl, CreateMode};
+use oxkeeper_core::types::{Acl, CreateMode};
 
 use super::{LONG_SESSION, connect, ensure, epoch, must, runtime};
 use crate::ensemble::{LoadedGroup, rounds};

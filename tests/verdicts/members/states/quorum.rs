@@ -1,6 +1,6 @@
 //! States in which members are missing, slow or of different kinds.
 
-use oxkeeper::proto::OpCode;
+use oxkeeper_core::proto::OpCode;
 use rustix::process::Signal;
 
 use super::{edit, put_back};

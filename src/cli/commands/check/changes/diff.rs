@@ -6,13 +6,13 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::impact::Impact;
-use crate::cli::commands::check::draft::Draft;
-use crate::cli::host::redaction::redactor::{MASK, Redactor};
-use crate::cli::host::redaction::settings::{ShownPart, learn_files, shown_options, shown_part};
+use crate::commands::check::draft::Draft;
 use crate::config::effective::{self, DERIVED_KEYS, EffectiveValue};
 use crate::config::keys::Key;
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::{LoadedConfig, Settings};
+use crate::host::redaction::redactor::{MASK, Redactor};
+use crate::host::redaction::settings::{ShownPart, learn_files, shown_options, shown_part};
 
 /// One line of a plan. A value that may be a secret is `***`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::diff::Change;
 use super::finding::{FindingKind, PlanFinding};
-use crate::cli::commands::check::draft::{Draft, DraftError};
+use crate::commands::check::draft::{Draft, DraftError};
 use crate::config::Settings;
 use crate::config::keys::CLIENT_TLS;
 use crate::kerberos::keytab_of;

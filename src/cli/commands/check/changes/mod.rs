@@ -26,13 +26,13 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::draft::{Draft, DraftError};
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::common::output;
-use crate::cli::host::configuration::OnDisk;
-use crate::cli::host::local_server::{self, ServerProcess};
+use crate::common::exit::ExitStatus;
+use crate::common::output;
 use crate::config::{Invocation, LoadRequest, Settings, load};
 use crate::control::client_facts::{ClientFacts, FactsQuery};
 use crate::control::reload_socket::FactsError;
+use crate::host::configuration::OnDisk;
+use crate::host::local_server::{self, ServerProcess};
 use crate::types::text::escape;
 use comparison::{Comparison, Scene};
 use diff::Change;

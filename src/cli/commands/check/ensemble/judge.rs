@@ -8,12 +8,12 @@ use std::fmt;
 use serde::Serialize;
 
 use super::plan::{MemberChange, MembershipPlan, quorums_overlap};
-use crate::cli::common::output::counted;
-use crate::cli::ensemble::connection::identify;
-use crate::cli::ensemble::connection::probe::ProbeResult;
 use crate::client::ConnectString;
+use crate::common::output::counted;
 use crate::config::quorum::{ConfiguredMember, Ensemble, MemberAddress, MemberKind};
 use crate::config::settings::Settings;
+use crate::ensemble::connection::identify;
+use crate::ensemble::connection::probe::ProbeResult;
 
 /// The outcome of one comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -21,12 +21,12 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use crate::cli::common::output::counted;
-use crate::cli::ensemble::connection::probe::ProbeResult;
-use crate::cli::ensemble::connection::survey::{self, ServerSurvey};
-use crate::cli::ensemble::connection::{ConnectionArgs, ConnectionConfig};
 use crate::client::ClientError;
+use crate::common::output::counted;
 use crate::config::settings::Settings;
+use crate::ensemble::connection::probe::ProbeResult;
+use crate::ensemble::connection::survey::{self, ServerSurvey};
+use crate::ensemble::connection::{ConnectionArgs, ConnectionConfig};
 use plan::MembershipPlan;
 
 pub(crate) use judge::{ComparisonOutcome, EnsembleFinding};

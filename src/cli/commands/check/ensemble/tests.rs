@@ -2,10 +2,10 @@
 
 use super::judge::{ComparisonOutcome, evaluate};
 use super::*;
-use crate::cli::ensemble::connection::probe::{ProbeFailure, parse_members as parse};
 use crate::client::parse_pairs;
 use crate::config::Settings;
 use crate::config::quorum::{Ensemble, parse_member};
+use crate::ensemble::connection::probe::{ProbeFailure, parse_members as parse};
 
 fn settings(my_id: Option<u64>, members: &[&str]) -> Settings {
     let mut settings = Settings::default();
@@ -60,7 +60,7 @@ fn run_check(
 }
 
 fn summary(against: &EnsembleComparison, starts: bool, out: &mut Vec<u8>) {
-    let summary = crate::cli::commands::check::Summary {
+    let summary = crate::commands::check::Summary {
         starts,
         is_refused: false,
         findings: &Default::default(),

@@ -23,7 +23,7 @@ const HADOOP_SERVICES: [&str; 6] = ["nn", "dn", "jn", "rm", "nm", "jhs"];
 
 /// Where an id is named. Each place compares it with a client in its own way.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::cli::commands::check) enum IdUsage {
+pub(in crate::commands::check) enum IdUsage {
     Acl,
     AccessRule,
     SuperUser,
@@ -31,7 +31,7 @@ pub(in crate::cli::commands::check) enum IdUsage {
 
 /// What a change does to the clients that match an id.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::cli::commands::check) enum IdOutcome {
+pub(in crate::commands::check) enum IdOutcome {
     Kept,
     /// This client no longer matches.
     Lost(String),
@@ -42,7 +42,7 @@ pub(in crate::cli::commands::check) enum IdOutcome {
 }
 
 /// How a server with certain settings identifies its clients.
-pub(in crate::cli::commands::check) struct IdMapping<'a> {
+pub(in crate::commands::check) struct IdMapping<'a> {
     settings: &'a Settings,
     names: NamePolicy,
     providers: Providers,
@@ -51,7 +51,7 @@ pub(in crate::cli::commands::check) struct IdMapping<'a> {
 
 impl<'a> IdMapping<'a> {
     /// Returns `None` if a mapping rule is invalid.
-    pub(in crate::cli::commands::check) fn new(settings: &'a Settings, conf: &Krb5Conf) -> Option<Self> {
+    pub(in crate::commands::check) fn new(settings: &'a Settings, conf: &Krb5Conf) -> Option<Self> {
         let names = name_policy(settings, conf).ok()?;
         let default_realm = names.default_realm().map(str::to_owned);
         let known = conf.known_realms().into_iter().map(str::to_owned);
@@ -76,11 +76,11 @@ impl<'a> IdMapping<'a> {
         )
     }
 
-    pub(in crate::cli::commands::check) fn providers(&self) -> &Providers {
+    pub(in crate::commands::check) fn providers(&self) -> &Providers {
         &self.providers
     }
 
-    pub(in crate::cli::commands::check) fn id_of(&self, mechanism: Mechanism, name: &str) -> Option<String> {
+    pub(in crate::commands::check) fn id_of(&self, mechanism: Mechanism, name: &str) -> Option<String> {
         let can_authenticate = match mechanism {
             Mechanism::Gssapi => self.settings.accepts_kerberos(),
             Mechanism::DigestMd5 => self.settings.password_users().contains(&name),
@@ -116,7 +116,7 @@ struct SampleClient {
     new_id: Option<String>,
 }
 
-pub(in crate::cli::commands::check) struct MappingChange<'a> {
+pub(in crate::commands::check) struct MappingChange<'a> {
     old: IdMapping<'a>,
     new: IdMapping<'a>,
     /// The clients that are tried for every id.
@@ -124,7 +124,7 @@ pub(in crate::cli::commands::check) struct MappingChange<'a> {
 }
 
 impl<'a> MappingChange<'a> {
-    pub(in crate::cli::commands::check) fn new(old: IdMapping<'a>, new: IdMapping<'a>) -> Self {
+    pub(in crate::commands::check) fn new(old: IdMapping<'a>, new: IdMapping<'a>) -> Self {
         let settings = old.settings;
         let change = MappingChange { old, new, common: Vec::new() };
         let words = settings.auth.auth_to_local.split(|c: char| !c.is_alphanumeric() && !"-_".contains(c));
@@ -135,7 +135,7 @@ impl<'a> MappingChange<'a> {
         MappingChange { common: principals.chain(users).collect(), ..change }
     }
 
-    pub(in crate::cli::commands::check) fn outcome(&self, usage: IdUsage, id: &str) -> IdOutcome {
+    pub(in crate::commands::check) fn outcome(&self, usage: IdUsage, id: &str) -> IdOutcome {
         let namesakes = self.principals_named(id);
         let (kept, lost): (Vec<_>, Vec<_>) = namesakes
             .iter()

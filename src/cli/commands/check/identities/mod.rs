@@ -9,10 +9,10 @@ use std::path::Path;
 use super::draft::{self, Draft, DraftError};
 use super::ensemble::EnsembleFinding;
 use super::readiness::stored_sasl_ids;
-use crate::cli::common::exit::ExitStatus;
-use crate::cli::host::configuration::OnDisk;
+use crate::common::exit::ExitStatus;
 use crate::config::finding::clip;
 use crate::config::{LoadRequest, Settings, load};
+use crate::host::configuration::OnDisk;
 use crate::kerberos::krb5_conf::Krb5Conf;
 use mapping::{IdMapping, IdOutcome, IdUsage, MappingChange};
 

@@ -7,9 +7,9 @@ use super::data::load_tree;
 use super::process::JavaProcess;
 use super::release::Release;
 use crate::auth::names::{NamePolicy, RuleOutcome};
-use crate::cli::commands::check::identities::mapping::{IdMapping, IdOutcome, IdUsage, MappingChange};
-use crate::cli::commands::check::limits::impossible_id;
-use crate::cli::common::output::counted;
+use crate::commands::check::identities::mapping::{IdMapping, IdOutcome, IdUsage, MappingChange};
+use crate::commands::check::limits::impossible_id;
+use crate::common::output::counted;
 use crate::config::finding::clip;
 use crate::config::{Settings, keys};
 use crate::kerberos::krb5_conf::Krb5Conf;
@@ -70,14 +70,14 @@ pub(super) fn check(site: &Site<'_>, tree: Option<&Tree>, report: &mut Readiness
 }
 
 /// The `sasl` ids in the local data, each with a znode whose ACL has it.
-pub(in crate::cli::commands::check) struct StoredIds {
+pub(in crate::commands::check) struct StoredIds {
     pub ids: BTreeMap<String, String>,
     pub gap: Option<SurveyGap>,
 }
 
 /// Why some ACLs were not examined.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::cli::commands::check) enum SurveyGap {
+pub(in crate::commands::check) enum SurveyGap {
     #[error("the ACLs cannot be read: {}", WithoutRemedy(.0))]
     Storage(StorageError),
     #[error("this host has too little free memory to load the ACLs")]
@@ -86,7 +86,7 @@ pub(in crate::cli::commands::check) enum SurveyGap {
     TooManyIds,
 }
 
-pub(in crate::cli::commands::check) fn stored_sasl_ids(settings: &Settings) -> StoredIds {
+pub(in crate::commands::check) fn stored_sasl_ids(settings: &Settings) -> StoredIds {
     match load_tree(settings).map_err(SurveyGap::Storage).and_then(|tree| tree.ok_or(SurveyGap::Memory)) {
         Ok(tree) => {
             let ids = Survey::of(&tree).sasl_ids;

@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 
-use crate::cli::commands::check::names::ADMIN_SERVER;
+use crate::commands::check::names::ADMIN_SERVER;
 use crate::config::keys::Key;
 use crate::config::shell::SKIPPED_COMMAND;
 use crate::config::{Findings, Settings, Severity};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(in crate::cli::commands::check) enum Urgency {
+pub(in crate::commands::check) enum Urgency {
     /// Something that works today would stop working. The check fails.
     Required,
     /// Whether anything would stop working depends on clients or scripts that the check cannot see.
@@ -18,7 +18,7 @@ pub(in crate::cli::commands::check) enum Urgency {
 
 /// Something that the operator has to do, or to decide, before the migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(in crate::cli::commands::check) struct Action {
+pub(in crate::commands::check) struct Action {
     /// The kind of the action, which scripts can rely on.
     pub id: &'static str,
     pub urgency: Urgency,
@@ -43,7 +43,7 @@ impl Action {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(in crate::cli::commands::check) struct Readiness {
+pub(in crate::commands::check) struct Readiness {
     /// Whether no action is required.
     pub ready: bool,
     /// The required actions come first.
@@ -77,7 +77,7 @@ impl Readiness {
     }
 
     /// Turns the warnings that this report has answered or repeated into notes.
-    pub(in crate::cli::commands::check) fn downgrade_covered(&self, findings: &mut Findings) {
+    pub(in crate::commands::check) fn downgrade_covered(&self, findings: &mut Findings) {
         let has_admin_advice = self.actions.iter().any(|action| action.id == "admin-access");
         for finding in findings.0.iter_mut().filter(|finding| finding.severity == Severity::Warning) {
             if (self.has_compared_flags && finding.message == SKIPPED_COMMAND)

@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 
 use super::action::{Readiness, Urgency};
 use super::process::JavaProcess;
-use crate::cli::host::configuration::OnDisk;
-use crate::cli::host::service::{ServiceResources, user_name};
-use crate::cli::host::systemd::host::memory_directive;
 use crate::config::keys::{self, ConfigValueKind, Key, KeySupport};
 use crate::config::report::{KeyReport, KeyVerdict};
 use crate::config::sources::{COMMAND_LINE, SettingName};
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, Settings, load, values};
+use crate::host::configuration::OnDisk;
+use crate::host::service::{ServiceResources, user_name};
+use crate::host::systemd::host::memory_directive;
 use crate::os::memory::LimitSource;
 
 /// Reports the differences. Returns the settings with which the process runs, if they can be determined.

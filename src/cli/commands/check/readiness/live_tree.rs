@@ -6,7 +6,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::cli::ensemble::connection::probe::ProbeResult;
+use crate::ensemble::connection::probe::ProbeResult;
 use crate::types::Zxid;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

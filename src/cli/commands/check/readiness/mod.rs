@@ -21,10 +21,10 @@ mod live_tree;
 mod process;
 mod release;
 
-use crate::cli::commands::check::memory;
-use crate::cli::ensemble::connection::probe::ProbeResult;
-use crate::cli::host::service::ServiceResources;
+use crate::commands::check::memory;
 use crate::config::{LoadedConfig, Settings};
+use crate::ensemble::connection::probe::ProbeResult;
+use crate::host::service::ServiceResources;
 pub(super) use acls::stored_sasl_ids;
 pub(super) use action::{Readiness, Urgency};
 use process::JavaProcess;

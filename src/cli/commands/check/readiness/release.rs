@@ -6,9 +6,9 @@ use std::fmt;
 
 use super::action::{Readiness, Urgency, is_set};
 use super::process::JavaProcess;
-use crate::cli::ensemble::connection::probe::ProbeResult;
 use crate::config::settings::{Compression, DigestAlgorithm};
 use crate::config::{Settings, keys};
+use crate::ensemble::connection::probe::ProbeResult;
 
 /// The major, minor and patch number of a release of ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

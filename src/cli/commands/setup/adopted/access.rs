@@ -2,12 +2,12 @@
 
 use super::config;
 use super::site::{AdoptedSite, JAAS, KEYS, KEYTAB};
-use crate::cli::commands::setup::clients::{self, ClientAccess};
-use crate::cli::commands::setup::directory::{CA_CERTIFICATE, Content, Directory, File, TRUST_STORE};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::plan::{Member, Preset, SetupPlan};
-use crate::cli::commands::setup::stores::KEY_STORE;
-use crate::cli::commands::setup::template::fill;
+use crate::commands::setup::clients::{self, ClientAccess};
+use crate::commands::setup::directory::{CA_CERTIFICATE, Content, Directory, File, TRUST_STORE};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::plan::{Member, Preset, SetupPlan};
+use crate::commands::setup::stores::KEY_STORE;
+use crate::commands::setup::template::fill;
 use crate::config::keys;
 
 const CLIENTS_AUTHORITY: &str = "clients/ca.pem";

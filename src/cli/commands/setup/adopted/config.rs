@@ -2,11 +2,11 @@
 
 use super::lines::{Lines, Setting};
 use super::site::{Installation, KEYS, ORIGINAL};
-use crate::cli::commands::setup::directory::{Directory, SITE_SETTINGS};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::hosts;
-use crate::cli::commands::setup::plan::{Member, SetupPlan};
-use crate::cli::commands::setup::session_secret::SESSION_SECRET;
+use crate::commands::setup::directory::{Directory, SITE_SETTINGS};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::hosts;
+use crate::commands::setup::plan::{Member, SetupPlan};
+use crate::commands::setup::session_secret::SESSION_SECRET;
 use crate::config::keys;
 use crate::config::quorum::{ClientAddress, ConfiguredMember, MemberAddress, MemberKind, parse_member};
 
@@ -51,7 +51,7 @@ pub(super) fn server(directory: &Directory, member: &Member) -> Result<Configure
 }
 
 /// Returns the value of a member's server line, without its role.
-pub(in crate::cli::commands::setup) fn server_address(
+pub(in crate::commands::setup) fn server_address(
     directory: &Directory,
     member: &Member,
 ) -> Result<String, SetupError> {

@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use super::config::{ALL_ADDRESSES, server_value};
 use super::lines::Lines;
 use super::site::{CONFIG, FileKind, Installation, InstalledFile, JAAS, KEYTAB};
-use crate::cli::commands::setup::directory::{Directory, File, read_file};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::installer::DROP_INS;
-use crate::cli::commands::setup::names::Host;
-use crate::cli::commands::setup::session_secret::SESSION_SECRET;
-use crate::cli::host::configuration::ConfigArgs;
-use crate::cli::host::service::ServiceArgs;
-use crate::cli::host::service::paths::{self, Need};
+use crate::commands::setup::directory::{Directory, File, read_file};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::installer::DROP_INS;
+use crate::commands::setup::names::Host;
+use crate::commands::setup::session_secret::SESSION_SECRET;
 use crate::config::quorum::parse_member;
 use crate::config::{LoadedConfig, Settings};
+use crate::host::configuration::ConfigArgs;
+use crate::host::service::ServiceArgs;
+use crate::host::service::paths::{self, Need};
 use crate::kerberos::keytab_of;
 
 const DESCRIPTION: &str = "member.json";
@@ -39,7 +39,7 @@ pub(super) struct Description {
 }
 
 /// Describes the service that reads `config`.
-pub(in crate::cli::commands::setup) fn write(out: &mut Directory, config: &Path) -> Result<(), SetupError> {
+pub(in crate::commands::setup) fn write(out: &mut Directory, config: &Path) -> Result<(), SetupError> {
     out.require_empty()?;
     let service = ServiceArgs::default();
     let assessment = service.assess(&ConfigArgs { config: vec![config.into()], property: Vec::new() });

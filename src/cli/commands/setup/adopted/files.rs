@@ -2,17 +2,17 @@
 
 use super::config;
 use super::site::{AdoptedSite, CONFIG, FileKind, InstalledFile, JAAS, KEYS, KEYTAB};
-use crate::cli::commands::setup::directory::{Directory, File, TRUST_STORE};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::hosts::{self, kadmin_script};
-use crate::cli::commands::setup::installer::{Access, BACKUP_DROP_INS, Installer, Target};
-use crate::cli::commands::setup::plan::{Member, SetupPlan};
-use crate::cli::commands::setup::session_secret::SESSION_SECRET;
-use crate::cli::commands::setup::stores::KEY_STORE;
-use crate::cli::commands::setup::template::fill;
+use crate::commands::setup::directory::{Directory, File, TRUST_STORE};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::hosts::{self, kadmin_script};
+use crate::commands::setup::installer::{Access, BACKUP_DROP_INS, Installer, Target};
+use crate::commands::setup::plan::{Member, SetupPlan};
+use crate::commands::setup::session_secret::SESSION_SECRET;
+use crate::commands::setup::stores::KEY_STORE;
+use crate::commands::setup::template::fill;
 
 impl AdoptedSite {
-    pub(in crate::cli::commands::setup) fn derive(
+    pub(in crate::commands::setup) fn derive(
         &self,
         directory: &Directory,
         plan: &SetupPlan,
@@ -34,7 +34,7 @@ impl AdoptedSite {
     }
 
     /// Returns whether the settings of any member name the certificates that `setup` generates.
-    pub(in crate::cli::commands::setup) fn uses_certificates(
+    pub(in crate::commands::setup) fn uses_certificates(
         &self,
         directory: &Directory,
         members: &[Member],

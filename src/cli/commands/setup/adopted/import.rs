@@ -7,15 +7,15 @@ use super::config::{ALL_ADDRESSES, server_setting};
 use super::describe::Description;
 use super::lines::Lines;
 use super::site::{AdoptedSite, CONFIG, JAAS, KEYTAB, ORIGINAL};
-use crate::cli::commands::setup::directory::{Directory, File, SITE_SETTINGS};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::names::{Host, is_plain_word};
-use crate::cli::commands::setup::plan::{Member, SetupPlan};
-use crate::cli::commands::setup::session_secret::{self, SESSION_SECRET};
+use crate::commands::setup::directory::{Directory, File, SITE_SETTINGS};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::names::{Host, is_plain_word};
+use crate::commands::setup::plan::{Member, SetupPlan};
+use crate::commands::setup::session_secret::{self, SESSION_SECRET};
 use crate::config::quorum::{ConfiguredMember, MemberKind, parse_member};
 
 /// Puts the members' files into the directory, and returns the options and the members that describe the site.
-pub(in crate::cli::commands::setup) fn run(
+pub(in crate::commands::setup) fn run(
     directory: &mut Directory,
     files: &[PathBuf],
 ) -> Result<(SetupPlan, Vec<Member>), SetupError> {

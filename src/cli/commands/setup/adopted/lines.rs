@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::cli::commands::setup::directory::Directory;
-use crate::cli::commands::setup::error::SetupError;
+use crate::commands::setup::directory::Directory;
+use crate::commands::setup::error::SetupError;
 use crate::config::properties::{BadProperties, parse_properties};
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";

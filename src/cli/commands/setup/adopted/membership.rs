@@ -5,11 +5,11 @@ use regex::bytes::{NoExpand, Regex};
 use super::config::{ALL_ADDRESSES, server, server_setting};
 use super::lines::Lines;
 use super::site::{AdoptedSite, FileKind, KEYTAB};
-use crate::cli::commands::setup::directory::{Directory, File, SITE_SETTINGS};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::names::Host;
-use crate::cli::commands::setup::plan::Member;
-use crate::cli::commands::setup::report::Warnings;
+use crate::commands::setup::directory::{Directory, File, SITE_SETTINGS};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::names::Host;
+use crate::commands::setup::plan::Member;
+use crate::commands::setup::report::Warnings;
 
 /// Replaces the names of one host with that of another.
 struct Renaming<'a> {
@@ -30,7 +30,7 @@ impl Renaming<'_> {
 impl AdoptedSite {
     /// Gives `new` the installation of `model`. What all `members` share is copied as it is. Other settings get the
     /// new host's name, and other keys are left to the operator.
-    pub(in crate::cli::commands::setup) fn add(
+    pub(in crate::commands::setup) fn add(
         &mut self,
         directory: &mut Directory,
         new: &Member,
@@ -82,7 +82,7 @@ impl AdoptedSite {
         add_server_line(directory, new, model)
     }
 
-    pub(in crate::cli::commands::setup) fn remove(
+    pub(in crate::commands::setup) fn remove(
         &mut self,
         directory: &mut Directory,
         member: &Member,

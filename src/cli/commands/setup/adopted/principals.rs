@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::commands::setup::names::Host;
+use crate::commands::setup::names::Host;
 use crate::config::{LoadedConfig, keys};
 
 /// The Kerberos settings of one member for its connections with the others.

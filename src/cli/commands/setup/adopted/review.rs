@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use super::lines::Lines;
 use super::principals::{self, PeerLogin};
 use super::site::{AdoptedSite, CONFIG, FileKind, JAAS, KEYS, ORIGINAL};
-use crate::cli::commands::setup::directory::{Content, Directory, File};
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::plan::Member;
-use crate::cli::commands::setup::report::Warnings;
-use crate::cli::commands::setup::{site_check, site_settings};
+use crate::commands::setup::directory::{Content, Directory, File};
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::plan::Member;
+use crate::commands::setup::report::Warnings;
+use crate::commands::setup::{site_check, site_settings};
 use crate::config::{ConfigFileReader, Severity};
 
 /// Presents a member's files to the loader, under the paths that they have on its host.
@@ -29,7 +29,7 @@ impl ConfigFileReader for MemberFiles {
 }
 
 impl AdoptedSite {
-    pub(in crate::cli::commands::setup) fn review(
+    pub(in crate::commands::setup) fn review(
         &self,
         directory: &Directory,
         members: &[Member],
@@ -93,7 +93,7 @@ impl AdoptedSite {
     }
 
     /// Returns the shell file or drop-in that sets `key` with a Java flag, and the value.
-    pub(in crate::cli::commands::setup) fn flag(
+    pub(in crate::commands::setup) fn flag(
         &self,
         directory: &Directory,
         member: &Member,

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::commands::setup::names::Host;
+use crate::commands::setup::names::Host;
 
 /// The directory on a member for the credentials that `setup` generates.
 pub(crate) const KEYS: &str = "/etc/oxkeeper-keys";

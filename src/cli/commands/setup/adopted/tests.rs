@@ -7,9 +7,9 @@ use openssl::x509::X509;
 use sha2::{Digest as _, Sha256};
 
 use super::describe::Description;
-use crate::cli::commands::setup::error::SetupError;
-use crate::cli::commands::setup::tests::{assert_refused, assert_unchanged, setup};
-use crate::cli::host::configuration::ConfigArgs;
+use crate::commands::setup::error::SetupError;
+use crate::commands::setup::tests::{assert_refused, assert_unchanged, setup};
+use crate::host::configuration::ConfigArgs;
 
 const IDS: [u64; 3] = [0, 7, 1001];
 const SETTINGS: &str = "tickTime = 2000\ninitLimit:10\nsyncLimit=2\nsyncLimit=\\\n  5\nclientPort=2181\n\
@@ -37,7 +37,7 @@ impl Site {
             fs::write(folder.join("myid"), id.to_string()).unwrap();
             fs::write(folder.join("zookeeper.keytab"), id.to_string()).unwrap();
             let jaas =
-                crate::cli::commands::setup::hosts::jaas(path, &format!("zk/zk{id}.example.com@EXAMPLE.COM"));
+                crate::commands::setup::hosts::jaas(path, &format!("zk/zk{id}.example.com@EXAMPLE.COM"));
             fs::write(folder.join("login"), jaas).unwrap();
             let text =
                 format!("#java.security.auth.login.config=HOME/login\n{SETTINGS}").replace("HOME", path);
@@ -218,7 +218,7 @@ fn the_first_stage_names_the_lines_that_the_second_one_needs() {
         let site = with_kerberos("");
         for host in IDS.map(|id| format!("zk{id}")) {
             let jaas =
-                crate::cli::commands::setup::hosts::jaas("/own", &(principal.replace("HOST", &host) + "@R"));
+                crate::commands::setup::hosts::jaas("/own", &(principal.replace("HOST", &host) + "@R"));
             fs::write(site.out.join(format!("hosts/{host}/jaas.conf")), jaas).unwrap();
         }
         let advice = || {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::cli::commands::check::ensemble::EnsembleFinding;
-use crate::cli::ensemble::connection::is_shared;
+use crate::commands::check::ensemble::EnsembleFinding;
 use crate::config::Settings;
+use crate::ensemble::connection::is_shared;
 use crate::kerberos::quorum::config_warning;
 
 /// Returns a finding if a list takes effect among members that each have a principal of their own.

@@ -1,0 +1,34 @@
+//! The wire formats that the members of an ensemble use with each other, on the election port and on the
+//! quorum port, including the SASL exchange at the start of a connection.
+//!
+//! This module only encodes and decodes. The protocol logic is in `zab`.
+//!
+//! # Invariants
+//!
+//! * No decoder panics on any input, and each one bounds the memory that it uses.
+//! * The formats are compatible in both directions with ZooKeeper 3.4 to 3.9.
+
+pub mod auth_packet;
+pub mod codec;
+mod error;
+mod heartbeat;
+mod history;
+mod initial;
+mod notification;
+mod packet;
+pub mod payload;
+mod ping;
+mod probe;
+
+pub use error::BadPacket;
+pub(crate) use heartbeat::{Evidence, OtherSite, ReplicationLag, Stamp};
+pub use heartbeat::{Heartbeat, HistoryPosition};
+pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
+pub use notification::{Notification, PeerState};
+pub use packet::{
+    Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, SessionMove, Touch,
+};
+pub use ping::PingRound;
+pub use ping::{KEEP_ALIVE, Ping, Pong};
+pub(crate) use ping::{LeaderReport, SILENCE_REPORT};
+pub use probe::{Opinion, Probe, Stance, Trust};

@@ -1,0 +1,19 @@
+//! The messages between the commands and a running server, and those with which one member asks another.
+//!
+//! The two sides can be of different releases. A field therefore keeps its name and its meaning, and a new field has a
+//! default.
+//!
+//! | module | channel |
+//! |---|---|
+//! | [`problem`], [`headroom`], [`turned_away`] | the four-letter word `hlth` |
+//! | [`reload_socket`], [`client_facts`] | the reload socket |
+//! | [`sessions`] | the rescue socket |
+//! | [`member_report`] | inquiries on the election port |
+
+pub mod client_facts;
+pub mod headroom;
+pub mod member_report;
+pub mod problem;
+pub mod reload_socket;
+pub mod sessions;
+pub mod turned_away;

@@ -1,0 +1,118 @@
+//! The socket through which `oxkeeper reload` asks a server to reload, and receives the verdict. Commands on the
+//! same host also ask for [facts about the clients](super::client_facts) through it.
+//!
+//! Its name is derived from the server's process id, so that the command needs nothing from a configuration that
+//! may be broken. The name is abstract: it needs no writable directory, and disappears with the process.
+//!
+//! # Invariants
+//!
+//! * Abstract sockets have no permissions, so each side checks the other's credentials. The server serves the users
+//!   who could send it a signal. The client accepts only the process that it has asked for.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::UnixStream;
+
+use super::client_facts::{ClientFacts, FactsQuery};
+
+pub(crate) const REQUEST_BYTES: usize = 7;
+/// This request is followed by a [`FactsQuery`], and by the end of the stream.
+pub(crate) const FACTS_REQUEST: [u8; REQUEST_BYTES] = *b"client\n";
+/// Leaves room for the longest list of sessions, even if much of it has to be escaped.
+const MAX_REPLY_BYTES: u64 = 256 << 20;
+
+/// What a reload has done. The command and the server can be of different releases, so fields are only added.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReloadVerdict {
+    /// The keys whose new values are in effect.
+    pub applied: Vec<String>,
+    /// The keys whose values differ from those at the start, and that only a restart applies.
+    pub need_restart: Vec<String>,
+    /// What was rejected or has no effect, each with its remedy.
+    pub failures: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReloadMode {
+    Normal,
+    /// Drops session secrets even if they are in use.
+    Forced,
+}
+
+impl ReloadMode {
+    pub(crate) fn request(self) -> [u8; REQUEST_BYTES] {
+        match self {
+            ReloadMode::Normal => *b"reload\n",
+            ReloadMode::Forced => *b"forced\n",
+        }
+    }
+}
+
+/// Why there are no facts about a server's clients.
+#[derive(Debug, thiserror::Error)]
+pub enum FactsError {
+    #[error("no running server was found")]
+    NotRunning,
+    #[error("only root and the server's user can ask the server")]
+    NotPermitted,
+    #[error("the server does not report its clients, which needs release 0.7.0")]
+    Unsupported,
+    #[error("the server has not answered within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("the server gave no valid answer: {0}")]
+    Connection(#[from] io::Error),
+}
+
+/// A leading NUL makes the name abstract.
+pub(crate) fn address(pid: i32) -> String {
+    format!("\0oxkeeper-reload-{pid}")
+}
+
+/// Asks the server with this process id to reload. Returns `None` if that process does not listen.
+pub async fn request(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
+    match exchange(pid, mode).await {
+        // Release 0.3.0 closes the connection instead of answering, but each of its reloads is a forced one.
+        Err(why) if mode == ReloadMode::Forced && why.kind() == io::ErrorKind::UnexpectedEof => {
+            exchange(pid, ReloadMode::Normal).await
+        }
+        answer => answer,
+    }
+}
+
+async fn exchange(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
+    let Some(stream) = connect(pid).await else { return Ok(None) };
+    Ok(Some(serde_json::from_slice(&round_trip(stream, &mode.request()).await?)?))
+}
+
+/// Asks the server with this process id about its clients. This changes nothing.
+pub async fn facts(pid: i32, query: &FactsQuery) -> Result<ClientFacts, FactsError> {
+    let stream = connect(pid).await.ok_or(FactsError::Unsupported)?;
+    let query = serde_json::to_vec(query).expect("the query has no map");
+    // An earlier release closes the connection, which is a reset if it has not read the whole request.
+    match round_trip(stream, &[&FACTS_REQUEST[..], &query].concat()).await {
+        Ok(reply) if reply.is_empty() => Err(FactsError::Unsupported),
+        Ok(reply) => Ok(serde_json::from_slice(&reply).map_err(io::Error::from)?),
+        Err(why) if matches!(why.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
+            Err(FactsError::Unsupported)
+        }
+        Err(why) => Err(why.into()),
+    }
+}
+
+async fn connect(pid: i32) -> Option<UnixStream> {
+    let stream = UnixStream::connect(address(pid)).await.ok()?;
+    stream.peer_cred().is_ok_and(|peer| peer.pid() == Some(pid)).then_some(stream)
+}
+
+async fn round_trip(mut stream: UnixStream, request: &[u8]) -> io::Result<Vec<u8>> {
+    stream.write_all(request).await?;
+    stream.shutdown().await?;
+    let mut reply = Vec::new();
+    stream.take(MAX_REPLY_BYTES).read_to_end(&mut reply).await?;
+    Ok(reply)
+}

@@ -1,0 +1,153 @@
+//! Queries, their results, and their encoding for the client port.
+//!
+//! A request is a `getData` whose path carries it. The server reads its files on another thread, so the client
+//! repeats the request until the reply is no longer [`HistoryReply::Searching`].
+
+use std::collections::{BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use super::session::SessionRecord;
+use crate::limits::TIMELINE_REQUEST_BYTES;
+use crate::types::java::rfc3339;
+use crate::types::path::{HISTORY_PREFIX, is_at_or_below};
+use crate::types::text::hex;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Subject {
+    Znode(String),
+    Subtree(String),
+    Session(i64),
+}
+
+impl Subject {
+    /// Returns whether a change of `path` by `session` belongs to this subject.
+    pub(super) fn covers(&self, session: i64, path: &str) -> bool {
+        match self {
+            Subject::Znode(znode) => path == znode,
+            Subject::Subtree(root) => is_at_or_below(path, root),
+            Subject::Session(id) => session == *id,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogQuery {
+    pub subject: Subject,
+    pub since_ms: Option<i64>,
+    pub until_ms: Option<i64>,
+    /// The number of newest events to keep.
+    pub limit: usize,
+    /// The number of newest log segments to read, or `None` for all of them.
+    pub segments: Option<usize>,
+}
+
+impl LogQuery {
+    pub(super) fn overlaps(&self, from_ms: i64, to_ms: i64) -> bool {
+        self.since_ms.is_none_or(|since| from_ms.max(to_ms) >= since)
+            && self.until_ms.is_none_or(|until| from_ms.min(to_ms) <= until)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum EventKind {
+    Created,
+    CreatedEphemeral,
+    DataChanged,
+    AclChanged,
+    Deleted,
+    DeletedWithSession {
+        by_client: bool,
+    },
+    SessionOpened,
+    SessionEnded {
+        by_client: bool,
+    },
+    /// The first transaction of an epoch. `after_ms` is the time of the previous transaction.
+    Election {
+        after_ms: i64,
+    },
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LogEvent {
+    pub at_ms: i64,
+    pub zxid: i64,
+    /// `None` for an election, and when the server deletes a container or a TTL znode.
+    pub session: Option<i64>,
+    pub kind: EventKind,
+    pub path: Option<String>,
+}
+
+/// A reason why events may be missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum Gap {
+    #[error("there are no transactions in the log; check dataLogDir or --data-log-dir")]
+    NoLog,
+    #[error("the log begins at {}; earlier transactions are no longer there", rfc3339(*.first_ms))]
+    Purged { first_ms: i64 },
+    #[error("the log lacks transactions between {} and {}", rfc3339(*.from_ms), rfc3339(*.to_ms))]
+    Missing { from_ms: i64, to_ms: i64 },
+    #[error("the log ends at {}; later transactions are only in a snapshot", rfc3339(*.last_ms))]
+    EndsEarly { last_ms: i64 },
+    #[error("{0}")]
+    Unreadable(String),
+    #[error("some sessions ended without a list of their ephemerals, so deletions may be missing")]
+    UnknownEphemerals,
+    #[error("the search stopped before the end of the log; use oxkeeper history")]
+    Stopped,
+    #[error("ACLs or policies hide some znodes from you")]
+    Hidden,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct LogExcerpt {
+    /// Oldest first.
+    pub events: VecDeque<LogEvent>,
+    /// Whether older events were dropped because of the query's limit.
+    pub is_truncated: bool,
+    /// The times of the first and the last transaction that were read.
+    pub searched_ms: Option<(i64, i64)>,
+    pub gaps: Vec<Gap>,
+}
+
+impl LogExcerpt {
+    /// Returns the sessions whose records are needed to explain the events.
+    pub fn sessions(&self, subject: &Subject) -> BTreeSet<i64> {
+        let mut ids: BTreeSet<i64> = self.events.iter().filter_map(|event| event.session).collect();
+        if let Subject::Session(id) = subject {
+            ids.insert(*id);
+        }
+        ids
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HistoryRequest {
+    Log(LogQuery),
+    Sessions(BTreeSet<i64>),
+}
+
+impl HistoryRequest {
+    pub fn to_path(&self) -> String {
+        format!("{HISTORY_PREFIX}{}", hex(&serde_json::to_vec(self).unwrap_or_default()))
+    }
+
+    pub(crate) fn from_path(path: &str) -> Option<HistoryRequest> {
+        let hex = path.strip_prefix(HISTORY_PREFIX).filter(|hex| hex.len() <= TIMELINE_REQUEST_BYTES)?;
+        let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
+        let json: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+        serde_json::from_slice(&json).ok()
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum HistoryReply {
+    /// The request is running, or waits for other searches to finish.
+    Searching {
+        records: u64,
+    },
+    Log(LogExcerpt),
+    Sessions(Vec<SessionRecord>),
+    Failed(String),
+}
