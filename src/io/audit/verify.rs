@@ -42,6 +42,8 @@ pub struct VerificationReport {
     pub marked: Vec<(PathBuf, u64)>,
     /// The problems found. Empty if all chains are intact.
     pub findings: Vec<ChainFinding>,
+    /// The losses that the files record.
+    pub losses: Vec<Loss>,
     /// The last file and the last link of each chain.
     pub ends: Vec<(PathBuf, ChainLink)>,
     /// The period that each chain covers.
@@ -74,7 +76,7 @@ impl fmt::Display for Coverage {
 }
 
 /// A place at which the server has noted that it lost records. The chain itself is intact there.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
     pub file: PathBuf,
     pub line: u64,
@@ -87,11 +89,6 @@ pub struct Loss {
 ///
 /// Fails if a file cannot be read. The error message includes the path.
 pub fn verify(paths: &[PathBuf]) -> io::Result<VerificationReport> {
-    verify_with_losses(paths).map(|(report, _)| report)
-}
-
-/// Like [`verify`], but also returns the losses that the files record.
-pub fn verify_with_losses(paths: &[PathBuf]) -> io::Result<(VerificationReport, Vec<Loss>)> {
     let OpenedFiles { files, heads } = OpenedFiles::open(paths)?;
     let mut chains: BTreeMap<PathBuf, Vec<(PathBuf, Scan)>> = BTreeMap::new();
     // The head file describes the end of the current file, so it does not apply if only rotated files were named.
@@ -109,12 +106,11 @@ pub fn verify_with_losses(paths: &[PathBuf]) -> io::Result<(VerificationReport, 
         }
     }
     let mut report = VerificationReport::default();
-    let mut losses = Vec::new();
     for (base, mut files) in chains {
         files.sort_by_key(|(_, scan)| scan.first.unwrap_or(0));
         verify_chain(heads.get(&base).filter(|_| whole_chains.contains(&base)), &files, &mut report);
         for (file, scan) in &files {
-            losses.extend(scan.losses.iter().map(|&(line, records)| Loss {
+            report.losses.extend(scan.losses.iter().map(|&(line, records)| Loss {
                 file: file.clone(),
                 line,
                 records,
@@ -128,7 +124,7 @@ pub fn verify_with_losses(paths: &[PathBuf]) -> io::Result<(VerificationReport, 
             earlier_records: first.saturating_sub(1),
         });
     }
-    Ok((report, losses))
+    Ok(report)
 }
 
 /// Verifies one chain and adds the results to `report`. `files` must be ordered from oldest to newest.

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 
 use crate::audit::layout::escaped;
-use crate::audit::verify::{Loss, VerificationReport, verify_with_losses};
+use crate::audit::verify::{Loss, VerificationReport, verify};
 use crate::common::exit::ExitStatus;
 use crate::common::output::counted;
 pub(crate) use znode::ZnodeArgs;
@@ -53,8 +53,8 @@ pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
         AuditCommand::Verify(args) => args,
         AuditCommand::Znode(args) => return znode::run(args),
     };
-    let (report, losses) = match verify_with_losses(&args.paths) {
-        Ok((report, losses)) if report.files > 0 => (report, losses),
+    let report = match verify(&args.paths) {
+        Ok(report) if report.files > 0 => report,
         Ok(_) => {
             eprintln!(
                 "oxkeeper audit verify: no audit file found; pass the file that audit.file is set to, \
@@ -68,11 +68,8 @@ pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
         }
     };
     let out = &mut io::stdout().lock();
-    crate::common::output::report_write_error(
-        "audit verify",
-        print(&report, &losses, out).and_then(|()| out.flush()),
-    );
-    ExitStatus::success_if(report.findings.is_empty() && losses.is_empty())
+    crate::common::output::report_write_error("audit verify", print(&report, out).and_then(|()| out.flush()));
+    ExitStatus::success_if(report.findings.is_empty() && report.losses.is_empty())
 }
 
 /// Escapes text for printing. The names and contents of the files are untrusted, because they may have been
@@ -81,7 +78,8 @@ fn printable(text: &impl std::fmt::Display) -> String {
     escaped(&text.to_string(), '\t')
 }
 
-fn print(report: &VerificationReport, losses: &[Loss], out: &mut dyn Write) -> io::Result<()> {
+fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
+    let losses = &report.losses;
     for (file, line) in &report.marked {
         writeln!(
             out,
