@@ -72,7 +72,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("io/version", &[]),
     ("io/os", &[]),
     ("io/tls", &["os"]),
-    ("io/kerberos", &["os"]),
+    ("io/kerberos", &["os", "control"]),
     ("io/client", &["tls", "kerberos"]),
     ("io/history", &["os"]),
     ("io/control", &["history"]),

@@ -49,7 +49,7 @@ const FATAL_MESSAGES: &[(&str, &[(&str, &str)])] = &[
             ("does not contain a valid epoch", DAMAGE_REMEDY),
         ],
     ),
-    ("storage/set_aside", &[("does not name a valid set of damaged files", DAMAGE_REMEDY)]),
+    ("core/storage/set_aside", &[("does not name a valid set of damaged files", DAMAGE_REMEDY)]),
     (
         "core/storage/recover/check",
         &[

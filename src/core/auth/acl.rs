@@ -249,8 +249,8 @@ pub fn masked(list: &[Acl]) -> Vec<Acl> {
 mod tests {
     use super::*;
     use crate::config::settings::DigestAlgorithm;
+    use crate::types::cpu_time::thread_cpu_time;
     use crate::types::perms;
-    use crate::types::time::thread_cpu_time;
 
     fn acl(perms: i32, scheme: &str, id: &str) -> Acl {
         Acl { perms, id: Id::new(scheme, id) }

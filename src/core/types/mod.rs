@@ -9,6 +9,8 @@ pub mod backup;
 pub mod calendar;
 pub mod capacity;
 pub(crate) mod charset;
+#[cfg(test)]
+pub(crate) mod cpu_time;
 pub mod der;
 pub(crate) mod generation;
 pub(crate) mod ids;

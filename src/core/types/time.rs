@@ -60,10 +60,3 @@ pub struct Now {
     /// Milliseconds since the Unix epoch, used for ctime, mtime and TTLs. This clock may go backwards.
     pub wall_ms: i64,
 }
-
-/// Returns the CPU time of this thread, with which tests tell quadratic work from linear work on a busy machine.
-#[cfg(test)]
-pub(crate) fn thread_cpu_time() -> Duration {
-    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-    time.try_into().expect("CPU time is not negative")
-}

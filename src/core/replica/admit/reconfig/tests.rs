@@ -1,7 +1,7 @@
 //! Tests of how a `reconfig` request is checked and turned into the next configuration.
 
 use super::*;
-use crate::types::time::thread_cpu_time;
+use crate::types::cpu_time::thread_cpu_time;
 
 const ZXID: Zxid = Zxid::new(1, 9);
 
