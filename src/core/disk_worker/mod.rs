@@ -32,7 +32,6 @@ mod worker;
 #[cfg(test)]
 mod tests;
 
-pub use assemble::{MemberOptions, RecoveredMember};
 pub use history_lock::HistoryLock;
 pub use load::{LoadProgress, MemberFiles, start_member_with_progress, start_with_progress};
 pub use load::{LoadedDatabase, start, start_member};

@@ -7,8 +7,8 @@ use crate::limits::{
     APPLY_BACKLOG_BYTES, APPLY_BACKLOG_SHARE, DISK_STALL_TIMEOUT_MS, LEARNER_GAP_BYTES, LEARNER_QUEUE_BYTES,
     PING_INTERVAL_MS, STALLED_BACKLOG_BYTES,
 };
-use crate::lineage::{Conflict, LineageTracker};
-use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig};
+use crate::lineage::{Conflict, LineageTracker, ReadableHistory};
+use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig, TreeCheck};
 use crate::types::capacity::buffer_within;
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
@@ -41,6 +41,10 @@ pub struct MemberConfig {
     /// `peerSilenceMs`: how long a peer may stay silent before the pre-vote may end the role. If this is `None`, only
     /// `syncLimit` applies, and a leader does not step down merely because its disk is stalled.
     pub peer_silence: Option<Duration>,
+    /// `sessionLeases`. Fast failover relies on leases, so without them `peer_silence` must be `None`.
+    pub uses_leases: bool,
+    /// `sslQuorum`, which affects the timing of ZooKeeper learners.
+    pub has_quorum_tls: bool,
     /// How long the disk may go without completing a pending operation before it is considered stalled.
     pub disk_stall_timeout: Duration,
     /// The member ends its role if the transactions queued for a stalled disk use more than this many bytes.
@@ -117,6 +121,8 @@ impl MemberConfig {
             sync_limit: 5,
             ping_interval: Duration::from_millis(PING_INTERVAL_MS),
             peer_silence: None,
+            uses_leases: true,
+            has_quorum_tls: false,
             disk_stall_timeout: Duration::from_millis(DISK_STALL_TIMEOUT_MS),
             slow_backlog_bytes: STALLED_BACKLOG_BYTES,
             stalled_backlog_bytes: STALLED_BACKLOG_BYTES,
@@ -175,6 +181,8 @@ impl MemberConfig {
                 ..LagLimits::default()
             },
             peer_silence: quorum.peer_silence.map(millis),
+            uses_leases: quorum.session_leases,
+            has_quorum_tls: quorum.ssl_quorum,
             disk_stall_timeout: disk_stall_timeout(settings),
             last_seen: quorum.last_seen.clone(),
             second_site: quorum.second_site.clone(),
@@ -265,18 +273,22 @@ pub enum Integrity {
 #[derive(Debug)]
 pub struct MemberStart {
     /// The tree and the sessions, with exactly the transactions that are durable in the log.
-    pub recovered: RecoveredDatabase,
+    pub(crate) recovered: RecoveredDatabase,
     /// The condition of the files, which determines whether the member may vote.
-    pub integrity: Integrity,
+    pub(crate) integrity: Integrity,
     /// The log is known to be committed at least up to this zxid.
-    pub committed: Zxid,
+    pub(crate) committed: Zxid,
     /// The evidence for [`Integrity::Diverged`].
-    pub divergence: Option<Divergence>,
-    pub lineage: LineageTracker,
+    pub(crate) divergence: Option<Divergence>,
+    /// How the tree compares with the last digest in the log.
+    pub(crate) tree_check: TreeCheck,
+    /// What recovery could still read of files that are [`Integrity::Damaged`].
+    pub(crate) readable: Option<ReadableHistory>,
+    pub(crate) lineage: LineageTracker,
     /// The conflict with another member's history that was last recorded.
-    pub conflict: Option<Conflict>,
+    pub(crate) conflict: Option<Conflict>,
     /// The durable values of `acceptedEpoch`, `currentEpoch` and the last logged zxid.
-    pub promises: DurableState,
+    pub(crate) promises: DurableState,
     /// The last transactions of the log, oldest first. There are at most `commitLogCount` of them.
-    pub window: Vec<Proposal>,
+    pub(crate) window: Vec<Proposal>,
 }

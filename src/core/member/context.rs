@@ -32,8 +32,6 @@ use std::sync::Arc;
 pub(super) struct MemberContext {
     pub config: MemberConfig,
     pub timing: Timing,
-    /// `sessionLeases`.
-    pub uses_leases: bool,
     pub replica: Replica,
     /// `acceptedEpoch`, `currentEpoch` and the last logged zxid, as last confirmed durable by the disk.
     pub promises: DurableState,
@@ -76,7 +74,7 @@ impl MemberContext {
 
     #[inline]
     pub(crate) fn renew_lease(&mut self, contact: Contact) {
-        self.replica.renew_lease(if self.uses_leases { contact } else { contact.without_lease() });
+        self.replica.renew_lease(if self.config.uses_leases { contact } else { contact.without_lease() });
     }
 
     pub(crate) fn viewpoint(&self, stance: Stance, now: Instant) -> Viewpoint {

@@ -116,11 +116,11 @@ impl Timing {
 }
 
 /// Returns for how long a ZooKeeper learner can serve clients after the last packet from its leader.
-pub(super) fn stranded_timeout(config: &MemberConfig, has_quorum_tls: bool) -> Duration {
+pub(super) fn stranded_timeout(config: &MemberConfig) -> Duration {
     // A ZooKeeper learner closes its link before its client connections, and closing a TLS socket waits for the
     // read timeout a second time. The extra tick covers a leader that has lost its quorum and is still
     // running, because it checks `syncLimit` only once per tick.
-    let timeouts = if has_quorum_tls { 2 } else { 1 };
+    let timeouts = if config.has_quorum_tls { 2 } else { 1 };
     config.tick * config.sync_limit * timeouts + config.tick
 }
 

@@ -9,7 +9,6 @@ use crate::net::MemberIndex;
 use crate::plan::{Load, Plan, Shape};
 use oxkeeper_core::config::Settings;
 use oxkeeper_core::config::quorum::MemberKind;
-use oxkeeper_core::disk_worker::MemberOptions;
 use oxkeeper_core::member::MemberConfig;
 use std::time::Duration;
 
@@ -75,11 +74,6 @@ impl World {
         self.book.members[who].failover = self.machines[who].failover;
     }
 
-    pub(super) fn member_options(&self, who: MemberIndex) -> MemberOptions {
-        let uses_leases = self.machines[who].failover != Failover::WithoutLeases;
-        MemberOptions { uses_leases, ..MemberOptions::of(&self.settings) }
-    }
-
     pub(super) fn member_config(&mut self, who: MemberIndex) -> MemberConfig {
         let machine = &mut self.machines[who];
         let mut settings = self.settings.clone();
@@ -99,6 +93,7 @@ impl World {
         config.replica.server_id = who as u8 + 1;
         config.pace = self.plan.pace.unwrap_or(config.pace);
         vary(&self.plan.shape, who, &mut config);
+        config.uses_leases = machine.failover != Failover::WithoutLeases;
         if machine.failover != Failover::Fast {
             config.peer_silence = None;
         }

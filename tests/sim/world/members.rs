@@ -21,8 +21,7 @@ use oxkeeper_core::config::quorum::Ensemble;
 use oxkeeper_core::disk::Disk;
 use oxkeeper_core::disk::mem::MemDisk;
 use oxkeeper_core::disk_worker::{
-    MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotJob, SnapshotPolicy, SnapshotReceiver,
-    start_member,
+    MemberWorker, MemberWorkerConfig, SnapshotJob, SnapshotPolicy, SnapshotReceiver, start_member,
 };
 use oxkeeper_core::limits::STEP_WORK;
 use oxkeeper_core::member::{Member, MemberInput, MemberOutput, RoleChange};
@@ -267,9 +266,8 @@ impl World {
             window,
             snapshot_size_factor: Some(config.snapshot_size_factor),
         };
-        let (worker, recovered) = RecoveredMember::of(found, policy, rules);
-        let member =
-            recovered.into_member(config, self.member_options(who), self.now(who), self.watcher.clone());
+        let (worker, start) = found.split(policy, rules);
+        let member = Member::new(config, start, self.now(who), self.watcher.clone());
         worker.report_room_to(&member.shared());
         let machine = &mut self.machines[who];
         machine.life += 1;

@@ -42,6 +42,7 @@ impl HistoryGuard {
         state: HistoryState,
         log: LineageTracker,
         committed: Zxid,
+        readable: Option<ReadableHistory>,
     ) -> HistoryGuard {
         // A shortened log has lost its record of commits. Its beginning still counts as committed, because later
         // transactions followed it.
@@ -60,7 +61,7 @@ impl HistoryGuard {
             committed,
             log,
             voters,
-            readable: None,
+            readable: readable.map(Arc::new),
             epoch_wait: None,
         }
     }
@@ -88,10 +89,6 @@ impl HistoryGuard {
 
     pub(crate) fn voters(&self) -> &VoterHistories {
         &self.voters
-    }
-
-    pub(crate) fn set_readable(&mut self, readable: ReadableHistory) {
-        self.readable = Some(Arc::new(readable));
     }
 
     /// Returns what can be read of damaged files, and its summary, for as long as they are in place. The disk moves

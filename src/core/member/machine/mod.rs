@@ -33,11 +33,9 @@ use super::stranded::StrandedLearners;
 use super::succession::Succession;
 use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
-use crate::lineage::{Doubt, ReadableHistory};
+use crate::lineage::Doubt;
 use crate::peer_proto::Packet;
-use crate::replica::{
-    Conn, Connectivity, Contact, DiskOp, Observe, Replica, Request, Shared, StorageState, TreeCheck,
-};
+use crate::replica::{Conn, Connectivity, Contact, DiskOp, Observe, Replica, Request, Shared, StorageState};
 use crate::types::random::SplitMix64;
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
 #[cfg(test)]
@@ -88,8 +86,19 @@ pub struct Member {
 impl Member {
     /// Creates a member from the recovered state, and starts its first election.
     pub fn new(config: MemberConfig, start: MemberStart, now: Now, observer: Arc<dyn Observe>) -> Member {
-        let MemberStart { recovered, integrity, committed, divergence, lineage, conflict, promises, window } =
-            start;
+        assert!(config.uses_leases || config.peer_silence.is_none(), "fast failover relies on leases");
+        let MemberStart {
+            recovered,
+            integrity,
+            committed,
+            divergence,
+            tree_check,
+            readable,
+            lineage,
+            conflict,
+            promises,
+            window,
+        } = start;
         Rule::DoubtfulLogDistrusted.mark_if(integrity == Integrity::Doubtful);
         Rule::WrongTreeDistrusted.mark_if(integrity == Integrity::Diverged);
         Rule::DamagedFilesReplaced.mark_if(integrity == Integrity::Damaged);
@@ -106,8 +115,8 @@ impl Member {
             election: Election::new(config.election(), membership.quorums()),
             pre_vote: PreVote::new(config.me, now.mono),
             second_site: SecondSite::new(&config, &promises, now.mono),
-            history: HistoryGuard::new(&config, state, lineage, committed),
-            stranded: StrandedLearners::new(stranded_timeout(&config, false)),
+            history: HistoryGuard::new(&config, state, lineage, committed, readable),
+            stranded: StrandedLearners::new(stranded_timeout(&config)),
             transfer: TransferRequest::default(),
             succession: Succession::default(),
             random: SplitMix64::new(config.seed),
@@ -115,7 +124,6 @@ impl Member {
             promises,
             membership,
             timing,
-            uses_leases: true,
             config,
         };
         // A replica may send to its clients only while it has a *lease*. A new replica's lease is unlimited, which
@@ -123,6 +131,7 @@ impl Member {
         // leader or a quorum.
         cx.replica.renew_lease(Contact::default());
         cx.replica.set_authorship(cx.history.lineage().authorship());
+        cx.replica.set_tree_check(tree_check);
         cx.activate_site();
         cx.update_config_znode();
         if let Some(evidence) = divergence {
@@ -149,28 +158,6 @@ impl Member {
         };
         member.process_outputs(now);
         member
-    }
-
-    /// Declares whether the links between the members use TLS, which affects the timing of ZooKeeper learners.
-    pub(crate) fn with_quorum_tls(mut self, has_quorum_tls: bool) -> Member {
-        self.cx.stranded = StrandedLearners::new(stranded_timeout(&self.cx.config, has_quorum_tls));
-        self
-    }
-
-    /// Applies `sessionLeases`.
-    pub(crate) fn set_leases(&mut self, uses_leases: bool) {
-        assert!(uses_leases || self.cx.config.peer_silence.is_none(), "fast failover relies on leases");
-        self.cx.uses_leases = uses_leases;
-    }
-
-    /// Declares how the recovered tree compares with the last digest in the log.
-    pub(crate) fn set_tree_check(&mut self, check: TreeCheck) {
-        self.cx.replica.set_tree_check(check);
-    }
-
-    /// Declares what recovery could still read of files that are [`Integrity::Damaged`].
-    pub(crate) fn set_readable_history(&mut self, readable: ReadableHistory) {
-        self.cx.history.set_readable(readable);
     }
 
     /// Handles one input.
@@ -350,6 +337,12 @@ impl Member {
     /// Returns the replicated state machine.
     pub fn replica(&self) -> &Replica {
         &self.cx.replica
+    }
+
+    /// Lets a test inject a fault into the replica.
+    #[cfg(test)]
+    pub(super) fn replica_mut(&mut self) -> &mut Replica {
+        &mut self.cx.replica
     }
 
     /// Returns the state that the replica shares with the tasks that serve client connections.

@@ -229,9 +229,9 @@ fn a_member_whose_tree_is_in_doubt_leads_only_if_the_others_are_in_doubt_too() {
         assert_eq!(cluster.create(&mut client, "/before"), Some(0));
         (1..=3).for_each(|id| cluster.kill(id));
         (1..=3).for_each(|id| cluster.start(id));
-        doubted
-            .iter()
-            .for_each(|id| cluster.servers.get_mut(id).unwrap().member.set_tree_check(TreeCheck::InDoubt));
+        doubted.iter().for_each(|id| {
+            cluster.servers.get_mut(id).unwrap().member.replica_mut().set_tree_check(TreeCheck::InDoubt)
+        });
         cluster.elect();
         cluster.advance(1000);
         assert!(leaders.contains(&cluster.elect()), "{doubted:?}");
@@ -248,7 +248,7 @@ fn two_members_whose_trees_are_in_doubt_do_not_hand_the_leadership_to_each_other
         let mut cluster = Cluster::mixed(5, 0, &[5], |_| {});
         assert_eq!(cluster.elect(), 5);
         for id in [3, 4] {
-            cluster.servers.get_mut(&id).unwrap().member.set_tree_check(TreeCheck::InDoubt);
+            cluster.servers.get_mut(&id).unwrap().member.replica_mut().set_tree_check(TreeCheck::InDoubt);
         }
         cluster.kill(1);
         cluster.kill(5);
@@ -262,7 +262,7 @@ fn a_quorum_whose_trees_are_all_in_doubt_needs_only_one_election() {
     let mut cluster = Cluster::mixed(3, 0, &[3], |_| {});
     assert_eq!(cluster.elect(), 3);
     for id in [1, 2] {
-        cluster.servers.get_mut(&id).unwrap().member.set_tree_check(TreeCheck::InDoubt);
+        cluster.servers.get_mut(&id).unwrap().member.replica_mut().set_tree_check(TreeCheck::InDoubt);
     }
     cluster.kill(3);
     cluster.advance(5000);
@@ -287,9 +287,9 @@ fn only_a_confirmed_successor_repairs_a_tree_in_doubt_without_a_client() {
         corrupt_tree(&cluster, 3);
         for (id, server) in &mut cluster.servers {
             if *id == 3 {
-                server.member.set_tree_check(TreeCheck::InDoubt);
+                server.member.replica_mut().set_tree_check(TreeCheck::InDoubt);
             } else if !is_confirmed {
-                server.member.set_tree_check(TreeCheck::Undecided);
+                server.member.replica_mut().set_tree_check(TreeCheck::Undecided);
             }
         }
         cluster.elect();

@@ -8,8 +8,7 @@ use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
 use crate::disk::mem::MemDisk;
 use crate::disk_worker::{
-    MemberOptions, MemberWorker, MemberWorkerConfig, RecoveredMember, SnapshotPolicy, SnapshotReceiver,
-    SnapshotSender, start_member,
+    MemberWorker, MemberWorkerConfig, SnapshotPolicy, SnapshotReceiver, SnapshotSender, start_member,
 };
 use crate::member::TransferError;
 use crate::member::{LinkItem, MemberInput, MemberOutput};
@@ -163,9 +162,8 @@ impl Cluster {
         let policy = SnapshotPolicy::new(&Default::default(), 1);
         let member_rules =
             MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
-        let (worker, recovered) = RecoveredMember::of(found, policy, member_rules);
-        let options = MemberOptions::of(&settings);
-        let member = recovered.into_member(config, options, self.now, Arc::new(NoopObserver));
+        let (worker, start) = found.split(policy, member_rules);
+        let member = Member::new(config, start, self.now, Arc::new(NoopObserver));
         let server = Server {
             member,
             worker,

@@ -231,8 +231,10 @@ fn an_isolated_learner_of_a_zookeeper_leader_serves_until_sync_limit() {
 #[test]
 fn without_leases_an_isolated_member_serves_until_sync_limit() {
     for server in [1, 3] {
-        let mut cluster = Cluster::new(3, |config| config.sync_limit = 60);
-        cluster.servers.values_mut().for_each(|server| server.member.set_leases(false));
+        let cluster = Cluster::new(3, |config| {
+            config.sync_limit = 60;
+            config.uses_leases = false;
+        });
         assert_serves_until_sync_limit(&mut settled(cluster), server);
     }
 }

@@ -343,7 +343,7 @@ fn a_promoted_leader_whose_tree_is_in_doubt_gives_way() {
     let mut cluster = two_sites();
     write(&mut cluster, 1, "/a");
     corrupt_tree(&cluster, 6);
-    cluster.servers.get_mut(&6).unwrap().member.set_tree_check(TreeCheck::InDoubt);
+    cluster.servers.get_mut(&6).unwrap().member.replica_mut().set_tree_check(TreeCheck::InDoubt);
     promoted(&mut cluster, 4, PLANNED);
     assert!(cluster.servers[&6].roles.iter().any(|change| change.role == ServerRole::Leader));
     assert_ne!(cluster.elect(), 6);

@@ -16,10 +16,10 @@ use super::learners::LearnerTracker;
 use super::state_machine::EnsembleMember;
 use super::store::MemberStore;
 use crate::config::{Settings, settings};
-use crate::disk_worker::{MemberOptions, MemberWorkerConfig, RecoveredMember};
+use crate::disk_worker::MemberWorkerConfig;
 use crate::error::ExitCode;
 use crate::limits::LINK_OUTBOX_BYTES;
-use crate::member::{MemberConfig, MemberInput};
+use crate::member::{Member, MemberConfig, MemberInput, MemberStart};
 use crate::metrics::{Metrics, Step, StepStart};
 use crate::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork, Inquiries};
 use crate::net::peering::{PeerAuth, PortError};
@@ -141,7 +141,7 @@ pub(crate) struct ServerParts<'a> {
 /// Binds the election and quorum ports, starts connecting to the other members, and creates the member.
 pub(crate) fn member(
     server: ServerParts<'_>,
-    recovered: RecoveredMember,
+    start: MemberStart,
     handles: &Handles<EnsembleMember<RealDisk>>,
 ) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
     let settings = server.settings;
@@ -172,7 +172,7 @@ pub(crate) fn member(
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
-    let member = recovered.into_member(config, MemberOptions::of(settings), clock::now(), server.observer);
+    let member = Member::new(config, start, clock::now(), server.observer);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }
 

@@ -25,8 +25,7 @@ use tracing::{error, info, warn};
 use super::stop::RunningServer;
 use crate::config::Settings;
 use crate::disk_worker::{
-    self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, RecoveredMember,
-    SnapshotPolicy,
+    self, LoadProgress, LoadedDatabase, MemberFiles, MemberWorker, MemberWorkerConfig, SnapshotPolicy,
 };
 use crate::error::ExitCode;
 use crate::limits::{BLOCKING_THREADS, FLUSH_MS};
@@ -433,7 +432,7 @@ impl Starting {
         self.report_partial_log(&files.start);
         let policy = SnapshotPolicy::new(&self.settings.storage, entropy::seed());
         let rules = ensemble::setup::rules(&self.settings, &self.replica);
-        let (worker, recovered) = RecoveredMember::of(files, policy, rules);
+        let (worker, start) = files.split(policy, rules);
         let handles = create_handles(worker, &self)?;
         let parts = ServerParts {
             settings: &self.settings,
@@ -445,7 +444,7 @@ impl Starting {
             inquiries: &self.inquiries,
             observer: self.observer(),
         };
-        let machine = ensemble::setup::member(parts, recovered, &handles)?;
+        let machine = ensemble::setup::member(parts, start, &handles)?;
         let status = Arc::clone(&machine.io.status);
         let me = status.me;
         let members = self.settings.quorum.ensemble.members.len();
