@@ -11,9 +11,11 @@ trap 'rm -rf "$work"' EXIT
 install_toolchain && cd "${DIST:-dist}" || exit 1
 
 resolves_main() {
-    local tools=$compilers/bin/$TRIPLE address
+    local tools=$compilers/bin/$TRIPLE address lines
     address=$("$tools-nm" --demangle "$work/bin/oxkeeper.debug" | awk '$3 == "oxkeeper::main" { print $1 }')
-    "$tools-addr2line" --inlines --exe="$work/bin/oxkeeper" "$address" | grep 'src/cli/main\.rs:[1-9]'
+    lines=$("$tools-addr2line" --inlines --exe="$work/bin/oxkeeper" "$address")
+    echo "$lines"
+    grep -q 'src/cli/main\.rs:[1-9]' <<< "$lines"
 }
 
 holds 'the checksums match' sha256sum --check --strict SHA256SUMS
@@ -25,5 +27,5 @@ tar -C "$work" --strip-components=1 -xf ./*-"$MACHINE".tar.gz || exit 1
 "$packagers/bin/xz" -dc ./*-"$MACHINE".debug.xz > "$work/bin/oxkeeper.debug" || exit 1
 holds 'the symbols give source lines for the packaged binary' resolves_main
 echo >> "$work/bin/oxkeeper.debug"
-fails 'symbols with another checksum are ignored' resolves_main
+fails 'symbols with another checksum are ignored' '^\?\?:[0?]$' resolves_main
 exit "$failed"

@@ -53,7 +53,7 @@ mixed() { # mixed DEB
     holds "mixed: $ARCH follows" becomes 3 follower
     holds "mixed: a write through it" ask 3 create /third z
     holds "mixed: the trees are equal again" agree 1 3
-    fails "mixed: no digest differs" grep -iE 'digest.*(differ|mismatch)|digest is 0x' "$work"/[123]/log
+    fails "mixed: no digest differs" 1 grep -iE 'digest.*(differ|mismatch)|digest is 0x' "$work"/[123]/log
 }
 
 [ "$ARCH" = arm64 ] || { not_run "an ensemble with $ARCH: only arm64 is emulated"; exit 0; }

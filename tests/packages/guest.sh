@@ -141,7 +141,7 @@ with_kerberos_and_tls() {
     holds "$name: the unit starts with Kerberos and TLS" service start
     pid=$(property MainPID)
     holds "$name: a Kerberos client writes over TLS" kerberos_client create /kept x auth::cdrwa
-    fails "$name: an unauthenticated client cannot write" tls_client create /not x
+    fails "$name: an unauthenticated client cannot write" 'the server requires authentication' tls_client create /not x
     holds "$name: every four-letter word is answered" every_word_is_answered
     holds "$name: start time and memory are correct" figures_are_correct
     holds "$name: Prometheus scrapes it" prometheus_scrapes
@@ -168,8 +168,8 @@ upgrade_and_reinstall() {
     holds "$name: data and configuration are kept" kerberos_client get /kept
     holds "$name: purged" purge_package
     holds "$name: installed again" install_package new
-    fails "$name: the service is no longer enabled" systemctl is-enabled oxkeeper
-    fails "$name: the data is not served without authentication" service start
+    fails "$name: the service is no longer enabled" '^disabled$' systemctl is-enabled oxkeeper
+    fails "$name: the data is not served without authentication" 'dataDir: this required key is not set' service start
     cp /usr/share/oxkeeper/defaults/zoo.cfg /etc/oxkeeper/zoo.cfg
     holds "$name: unless the operator asks for that" serves_and_stops oxkeeper
 }

@@ -143,7 +143,8 @@ X
     local client=(inside oxkeeper shell "-Djava.security.auth.login.config=/realm/client.jaas" "-Djava.security.krb5.conf=$krb5"
         -server "localhost:$port")
     holds "$1: a Kerberos client writes" "${client[@]}" create /kept x "sasl:alice@$realm:cdrwa"
-    fails "$1: nobody writes without a login" inside oxkeeper shell -server "localhost:$port" create /not x
+    fails "$1: nobody writes without a login" 'the server requires authentication' \
+        inside oxkeeper shell -server "localhost:$port" create /not x
     holds "$1: zkServer.sh stop" "${as[@]}" zkServer.sh stop
 }
 # What the client wrote is in the log, and a server would start from it.
@@ -189,10 +190,10 @@ deb_part() {
     holds "deb: edited configuration stays at the downgrade" edited
     holds "deb: removed" inside dpkg -r oxkeeper
     holds "deb: edited configuration stays at the removal" edited
-    fails "deb: the commands are gone" inside test -e /usr/bin/zkServer.sh
+    fails "deb: the commands are gone" 1 inside test -e /usr/bin/zkServer.sh
     holds "deb: data stay at the removal" inside sh -c 'ls /var/lib/oxkeeper/version-2/log.*'
     holds "deb: purged" inside dpkg -P oxkeeper
-    fails "deb: a purge removes the configuration" inside test -e /etc/oxkeeper/zoo.cfg
+    fails "deb: a purge removes the configuration" 1 inside test -e /etc/oxkeeper/zoo.cfg
     holds "deb: data stay even then" inside sh -c 'ls /var/lib/oxkeeper/version-2/log.*'
 }
 
@@ -218,7 +219,7 @@ rpm_part() {
         "[ -e '$root/etc/oxkeeper/zoo.cfg.rpmnew' ] || grep -q sessionRequireClientSASLAuth '$root/etc/oxkeeper/zoo.cfg'"
     holds "RPM: data stay" kept
     holds "RPM: removed" "${rpms[@]}" -e oxkeeper
-    fails "RPM: the binary is gone" inside test -e /usr/bin/oxkeeper
+    fails "RPM: the binary is gone" 1 inside test -e /usr/bin/oxkeeper
     holds "RPM: edited configuration is saved" test -e "$root/etc/oxkeeper/zoo.cfg.rpmsave"
     holds "RPM: data stay at the removal" inside sh -c 'ls /var/lib/oxkeeper/version-2/log.*'
 }

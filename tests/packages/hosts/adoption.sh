@@ -154,7 +154,7 @@ secure_the_site() { # secure_the_site new-kerberos|own-kerberos
     holds 'a host reboots' reboot_host zk1
     holds 'it serves' serves zk1
     holds 'ZooKeeper stays off' runs_only zk1 oxkeeper
-    fails 'Ansible has printed no deprecation warning' grep DEPRECATION "$work/log"
+    fails 'Ansible has printed no deprecation warning' 1 grep DEPRECATION "$work/log"
 }
 
 refuses_container_for_3_4() {

@@ -36,8 +36,8 @@ scenario_renewal() {
     before=$(presented zk2)
     holds 'a member gets a certificate that the others would refuse' install_bad_certificate
     holds 'its metrics report that' eventually metric zk1 '^oxkeeper_problem.*certificate_rejected.* 1$'
-    fails 'status --ensemble reports it' on zk2 "oxkeeper status --ensemble --config $CONFIG"
-    fails 'check reports it' finds_nothing zk1 "oxkeeper check $CONFIG"
+    fails 'status --ensemble reports it' certificate_rejected on zk2 "oxkeeper status --ensemble --config $CONFIG"
+    fails 'check reports it' 'must include serverAuth and clientAuth' finds_nothing zk1 "oxkeeper check $CONFIG"
     holds 'the member stays in the ensemble while the others restart' survives_elections
     holds 'a renewal needs no restart, and clears the problem' roll_out renew
     holds 'the certificate is a new one' test "$(presented zk2)" != "$before"
@@ -53,5 +53,6 @@ scenario_rotation() {
         holds "$stage: installed without a restart" roll_out "rotate-$stage"
         holds "$stage: the members accept each other" survives_elections
     done
-    fails 'the member no longer trusts the old CA' on zk1 'openssl verify -CAfile /etc/oxkeeper/ca.pem old.crt'
+    fails 'the member no longer trusts the old CA' 'unable to get local issuer certificate|certificate signature failure' \
+        on zk1 'openssl verify -CAfile /etc/oxkeeper/ca.pem old.crt'
 }

@@ -18,6 +18,9 @@ is_healthy() { # is_healthy HOST
 # finds_nothing HOST COMMAND: the command succeeds without a warning.
 finds_nothing() { on "$1" "$2 2>&1 | tee said; ! grep -iE '^ *(warn|error)' said"; }
 
+# service_or_journal HOST VERB: if systemctl fails, the journal has the reason.
+service_or_journal() { on "$1" "systemctl $2 oxkeeper || { journalctl --sync; journalctl --no-pager -n 30; false; }"; }
+
 status_is_quiet() { step zk1 tutorial status > "$work/status" 2>&1 && ! grep -E 'not found|JMX' "$work/status"; }
 
 check_sees_the_sandbox() {
@@ -68,7 +71,8 @@ scenario_boot() {
     holds 'the name server returns' start_dns
     holds 'the member joins by itself' has_joined zk1
     holds 'it serves' serves zk1
-    fails 'it cannot start while its key is missing' on zk1 'mv /etc/oxkeeper/server.pem . && systemctl restart oxkeeper'
+    holds 'its key is moved away' on zk1 'mv /etc/oxkeeper/server.pem .'
+    fails 'it cannot start while its key is missing' 'server.pem: cannot be read' service_or_journal zk1 restart
     holds 'the key returns' on zk1 'mv server.pem /etc/oxkeeper'
     holds 'the member joins by itself again' has_joined zk1
 }
@@ -106,8 +110,10 @@ scenario_reinstall() {
     holds 'it is installed again' install_package zk3 new
     holds 'the host reboots' reboot_host zk3
     holds 'the service has not started' on zk3 'systemctl show -p ActiveState oxkeeper | grep =inactive'
-    fails 'it cannot be started on the data of the member' on zk3 'systemctl start oxkeeper'
-    fails 'nor can zkServer.sh start it' on zk3 'cd / && runuser -u oxkeeper zkServer.sh start'
+    # This comes first, because zkServer.sh would refuse anyway while systemd keeps restarting the service.
+    fails 'zkServer.sh cannot start it on the data of the member' 'no data directory is known' \
+        on zk3 'cd / && runuser -u oxkeeper zkServer.sh start'
+    fails 'nor can systemd' 'dataDir: this required key is not set' service_or_journal zk3 start
     holds 'its files are copied again' on admin 'scp -r ensemble/hosts/zk3.example.com zk3.example.com:'
     holds 'install.sh restores the configuration' step zk3 tutorial install
     holds 'the service is enabled' step zk3 tutorial enable
