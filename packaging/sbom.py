@@ -36,7 +36,10 @@ def linked(meta):
         deps = [] if "#openssl-src@" in package else nodes[package]["deps"]
         edges[package] = sorted(dep["pkg"] for dep in deps if normal(dep))
         todo += edges[package]
-    return edges
+    # The crates of the workspace are parts of Oxkeeper, and not components that a registry has.
+    own = set(meta["workspace_members"]) & set(edges)
+    direct = {dep for package in own for dep in edges.pop(package)} - own
+    return edges | {meta["resolve"]["root"]: sorted(direct)}
 
 
 def checksums():
