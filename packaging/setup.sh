@@ -6,7 +6,6 @@
 #   packaging/setup.sh core           those, and a JDK, Maven and two releases of ZooKeeper, for `make test`
 #   packaging/setup.sh test           all software to test against, including Hadoop, Kafka and Chromium, and the linters
 #   packaging/setup.sh all            build and test, for `make test-extended` (default)
-#   packaging/setup.sh bench          all, and etcd for `make bench`
 #   packaging/setup.sh realms         all, and Samba for `make realms`
 #   packaging/setup.sh docs           mdBook, for `make docs`; `test` and `all` include it
 #   packaging/setup.sh advisories     cargo-deny, for `make advisories`; `test` and `all` include it
@@ -41,12 +40,12 @@ has()     { command -v "$1" > /dev/null 2>&1; }
 pkgs=()   # system packages to install
 want()    { pkgs+=("$@"); }
 
-case $MODE in build|run|core|test|all|bench|realms|docs|advisories|package|package-test|rehearsal) ;; *) sed -n '4,15p' "$0" | cut -c3-; exit 2 ;; esac
+case $MODE in build|run|core|test|all|realms|docs|advisories|package|package-test|rehearsal) ;; *) sed -n '4,14p' "$0" | cut -c3-; exit 2 ;; esac
 mkdir -p "$CACHE/java" || exit 1
 exec 9> "$CACHE/.lock"
 flock -n 9 || { say "another set-up is running, waiting for it"; flock 9; }
 # The list concerns only the tests, so the other modes leave it unchanged.
-for_all_tests() { [[ $MODE =~ ^(test|all|bench|realms|package-test|rehearsal)$ ]]; }
+for_all_tests() { [[ $MODE =~ ^(test|all|realms|package-test|rehearsal)$ ]]; }
 for_tests() { [ "$MODE" = core ] || for_all_tests; }
 ! for_tests || : > "$NOT_HAD"
 
@@ -374,22 +373,6 @@ kazoo() {
     rm -rf "$tmp"
 }
 
-# --- etcd, a second peer for the benchmark: Debian's package, unpacked into the cache ----------------------
-
-etcd_server() {
-    local tmp
-    has etcd || [ -x "$CACHE/etcd/etcd" ] && return 0
-    [ $FAMILY = debian ] || { not_had etcd "etcd is not on this machine"; return 0; }
-    [ "${OXKEEPER_OFFLINE:-}" != 1 ] || { not_had etcd "offline"; return 0; }
-    say "fetching etcd"
-    tmp=$(mktemp -d "$CACHE/.etcd.XXXXXX") || return 1
-    if (cd "$tmp" && timeout 300 apt-get -q download etcd-server && dpkg -x etcd-server_*.deb all) < /dev/null > "$CACHE/etcd.log" 2>&1
-    then rm -rf "$CACHE/etcd" && mv "$tmp/all/usr/bin" "$CACHE/etcd"
-    else not_had etcd "its package could not be fetched, see $CACHE/etcd.log"
-    fi
-    rm -rf "$tmp"
-}
-
 # --- Samba and KCM: Debian's packages, unpacked into the cache, because installing them starts services ---
 
 unpack_debs() { # unpack_debs NAME PACKAGE...
@@ -586,7 +569,6 @@ if for_all_tests; then
     prometheus_tools
     old_kerberos
     unpack_debs kcm heimdal-kcm
-    [ "$MODE" != bench ] || etcd_server
     [ "$MODE" != realms ] || unpack_debs samba samba samba-ad-provision samba-{dsdb,vfs}-modules winbind ldb-tools
     [ "$MODE" != rehearsal ] ||
         java_set hadoop-daemons-3.4.1 =org.apache.hadoop:hadoop-{hdfs,yarn-server-timelineservice}:3.4.1

@@ -11,7 +11,7 @@ use crate::results::Results;
 use crate::rows::Group;
 use crate::secure::SecureEnv;
 use crate::servers::Programs;
-use crate::{etcd, fresh, greedy, secure, standalone, tree, trio, turns};
+use crate::{fresh, greedy, secure, standalone, tree, trio, turns};
 
 /// What all groups and runs share.
 pub struct Runner<'a> {
@@ -36,7 +36,7 @@ impl<'a> Runner<'a> {
     pub fn pass(&mut self, results: &mut Results) {
         for group in Group::ALL {
             let together = if group.is_side_by_side() { turns::SERVERS.len() } else { 1 };
-            for servers in turns::SERVERS.chunks(together).chain([&[Kind::Etcd][..]]) {
+            for servers in turns::SERVERS.chunks(together) {
                 results.run_group(group, servers, |results| {
                     println!("{group:?}, at minute {:.1}", self.minutes());
                     self.run(group, servers[0], results)
@@ -58,7 +58,6 @@ impl<'a> Runner<'a> {
             io::Result::Ok(self.seed.insert(seed).to_path_buf())
         };
         match group {
-            _ if kind == Kind::Etcd => etcd::run(&programs.base, group, scale.times, results),
             Group::Setup => secure::setup::run(programs, kind, env, scale.times, results),
             Group::Trio => trio::run(programs, kind, scale.times, results),
             Group::FixedRate => trio::run_fixed_rate(programs, scale, results),

@@ -14,12 +14,10 @@ pub enum Kind {
     Previous,
     /// A lower bound on the cost: the echo server, or the plain file writer in the snapshot rows.
     Floor,
-    /// etcd, which has a protocol and a runner of its own in `etcd/`.
-    Etcd,
 }
 
 impl Kind {
-    pub const ALL: [Self; 5] = [Self::Java, Self::Oxkeeper, Self::Previous, Self::Floor, Self::Etcd];
+    pub const ALL: [Self; 4] = [Self::Java, Self::Oxkeeper, Self::Previous, Self::Floor];
 
     /// Parses names that are separated by commas. An earlier build is selected by its file instead.
     pub fn parse_list(list: &str) -> Option<Vec<Self>> {
@@ -34,7 +32,6 @@ impl Kind {
             Self::Oxkeeper => "Oxkeeper",
             Self::Previous => "previous",
             Self::Floor => "floor",
-            Self::Etcd => "etcd",
         }
     }
 }

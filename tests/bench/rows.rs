@@ -110,10 +110,8 @@ impl Row {
                 "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap" | "listing",
             ) => Need::Never,
             (Kind::Previous, ..)
-            | (Kind::Floor, Setup | Trio | FixedRate | Standalone | Tree | Greedy, _)
-            | (Kind::Etcd, _, "get" | "get-pipe" | "set-pipe" | "writer")
-            | (Kind::Etcd, _, "3-set-16" | "3-writer" | "3-kill" | "3-silent") => Need::OnRequest,
-            (Kind::Floor | Kind::Etcd, ..) => Need::Never,
+            | (Kind::Floor, Setup | Trio | FixedRate | Standalone | Tree | Greedy, _) => Need::OnRequest,
+            (Kind::Floor, ..) => Need::Never,
         }
     }
 

@@ -206,7 +206,6 @@ pub fn command(
             c.arg("--floor").arg(port.to_string()).arg(dir.join("data/floor.log"));
             c
         }
-        Kind::Etcd => unreachable!("etcd is not configured by a zoo.cfg"),
     })
 }
 
