@@ -10,14 +10,13 @@
 //! * Backup and recovery do not print.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
-#[path = "support/sources.rs"]
-mod sources;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use sources::{collect_rust_files, declared_module, lines, production_lines, test_modules};
+use oxkeeper_test_support::sources::{
+    collect_rust_files, declared_module, lines, production_lines, test_modules,
+};
 
 /// The folders of the crates in `src`.
 const CRATES: [&str; 3] = ["core", "io", "cli"];

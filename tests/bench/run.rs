@@ -9,7 +9,6 @@ mod big;
 mod compare;
 mod conditions;
 mod crowd;
-mod etcd;
 mod floor;
 mod format;
 mod fresh;
@@ -37,8 +36,6 @@ mod servers;
 mod session;
 mod standalone;
 mod stats;
-#[path = "../support/mod.rs"]
-mod support;
 mod syscalls;
 mod tree;
 mod trio;
@@ -57,6 +54,10 @@ use record::Record;
 use results::Results;
 use rows::ROWS;
 use servers::Programs;
+
+use oxkeeper_test_support as support;
+
+support::test_program!();
 
 /// The exit status of a run that is complete, but has not passed.
 const NOT_PASSED: u8 = 2;

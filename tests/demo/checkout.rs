@@ -14,6 +14,7 @@ use rustix::process::Signal;
 
 use crate::support::dirs::{self, Dir};
 use crate::support::process::{self, Process};
+use crate::support::skip::Missing;
 use crate::support::{fourlw, ox, platform, ports, skip, wait};
 
 /// The time allowed for a command, and for a demo to start or stop.
@@ -40,7 +41,7 @@ pub struct Checkout {
 
 impl Checkout {
     /// Fails if a program that the demos need is not installed.
-    pub fn new(user: User) -> Result<Self, String> {
+    pub fn new(user: User) -> Result<Self, Missing> {
         let dir = Dir::new("demo");
         let source = Path::new(env!("CARGO_MANIFEST_DIR"));
         fs::copy(source.join("Makefile"), dir.path().join("Makefile")).unwrap();
@@ -57,8 +58,7 @@ impl Checkout {
         let checkout = Self { dir, is_nobody, ports: first..first + count, exports: String::new() };
 
         let probe = checkout.bash(". packaging/realm.sh && need_kerberos && hash make curl");
-        let (status, output) = process::run(probe, None, LIMIT)?;
-        if status.success() { Ok(checkout) } else { Err(output) }
+        process::probe(probe).map(|_| checkout)
     }
 
     /// Provides `zkCli.sh`, which ZooKeeper's jars do not include. Like the original, it passes `JVMFLAGS` to Java.

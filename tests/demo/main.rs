@@ -1,11 +1,13 @@
 //! Runs every command that the demos print and that `docs/guide/first-look.md` shows, in their order.
 
 mod checkout;
-#[path = "../support/mod.rs"]
-mod support;
 
 use checkout::{Checkout, Demo, Shell, User};
 use support::{Kind, java, repository, skip, wait};
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
 
 /// The only command of the page that keeps running while the reader uses another terminal.
 const INTERACTIVE_SHELL: &str = "oxkeeper shell --server $(demo follower address)";

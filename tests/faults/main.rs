@@ -32,11 +32,13 @@ mod scenarios;
 mod self_comparison;
 mod setup;
 mod store;
-#[path = "../support/mod.rs"]
-mod support;
 mod zookeeper;
 
 use std::process::Command;
+
+use oxkeeper_test_support as support;
+
+support::test_program!();
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 

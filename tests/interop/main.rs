@@ -7,5 +7,8 @@ mod mixed;
 mod oracle;
 mod principal_names;
 mod recorded_frames;
-#[path = "../support/mod.rs"]
-mod support;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
+support::load_generator!();

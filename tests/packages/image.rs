@@ -12,7 +12,9 @@ use serde_json::Value;
 use crate::need;
 use crate::sandbox::terminate;
 use crate::support::dirs::Dir;
+use crate::support::pki::require_tool;
 use crate::support::process::{self, Process};
+use crate::support::skip::{self, Missing};
 use crate::support::{fourlw, ox, ports};
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -33,20 +35,23 @@ struct Image {
 }
 
 impl Image {
-    fn build() -> Result<Image, String> {
+    fn build() -> Result<Image, Missing> {
+        skip::bubblewrap()?;
+        require_tool("strip")?;
         let home = Dir::new("image");
         let binary = home.path().join("oxkeeper");
         let layout = home.path().join("layout");
         let mut strip = Command::new("strip");
         strip.arg("-o").arg(&binary).arg(ox::binary());
-        run_checked(strip)?;
+        run_checked(strip).unwrap();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/image.sh");
         let mut build = Command::new(script);
         build.arg(&binary).arg(&layout);
         println!("{}", run_checked(build).expect("the image is built"));
         let mut image = Image { home, entrypoint: Vec::new() };
         image.unpack(&layout);
-        image.run(&[], &[], &["--version"]).map(|_| image)
+        image.run(&[], &[], &["--version"]).expect("the binary runs in the image");
+        Ok(image)
     }
 
     /// Follows the OCI layout from the index to the layers and extracts them, as a container runtime does.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::wrappers::wrappers;
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::skip;
 use crate::support::{ox, process};
 
 /// Installs the default configuration in the sandbox.
@@ -52,7 +53,7 @@ fn on_new_host(script: &str) -> Result<String, String> {
 
 #[test]
 fn a_link_runs_the_hidden_script_until_oxkeeper_is_configured_or_used() {
-    need!("the links in /usr/bin", on_new_host("true"));
+    need!("the links in /usr/bin", skip::bubblewrap());
     let site = "mkdir /etc/zk; echo dataDir=/var/lib/zk > /etc/zk/zoo.cfg";
     let drop_in =
         "cd /etc/systemd/system; echo ExecStart=oxkeeper serve /etc/zk/zoo.cfg > oxkeeper.service.d/a.conf";

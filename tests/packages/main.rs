@@ -16,8 +16,10 @@ mod migrated;
 mod openssl;
 mod sandbox;
 mod seccomp;
-#[path = "../support/mod.rs"]
-mod support;
 mod tools;
 mod units;
 mod wrappers;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();

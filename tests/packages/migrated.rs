@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustix::process::geteuid;
 
 use crate::need;
+use crate::support::skip::Missing;
 use crate::support::{ox, process};
 
 fn on_migrated_host(case: &str) -> Result<(), String> {
@@ -26,9 +27,9 @@ fn on_migrated_host(case: &str) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(output) }
 }
 
-/// `requirement` is a case that fails if this machine lacks something.
+/// `requirement` is a case that fails if this machine lacks something. It does not run Oxkeeper.
 fn assert_passes(case: &str, requirement: &str) {
-    need!("commands on a migrated host", on_migrated_host(requirement));
+    need!("commands on a migrated host", on_migrated_host(requirement).map_err(Missing::new));
     on_migrated_host(case).unwrap_or_else(|output| panic!("{output}"));
 }
 

@@ -18,8 +18,10 @@ use rustix::process::Signal;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
+use crate::support::pki::require_tool;
 use crate::support::pki::{PASSWORD, Pki};
 use crate::support::process::{self, Process};
+use crate::support::skip::Missing;
 use crate::support::{fourlw, ox, ports, wait};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -32,8 +34,8 @@ struct Sandbox {
 
 impl Sandbox {
     /// A sandbox with the system call filter of a file in `systemd/`.
-    fn new(unit: &str) -> Result<Sandbox, String> {
-        let filter = super::seccomp::filter(&super::seccomp::lines_of(unit))?;
+    fn new(unit: &str) -> Result<Sandbox, Missing> {
+        let filter = super::seccomp::filter(&super::seccomp::lines_of(unit)).map_err(Missing::new)?;
         let dir = Dir::new("sandbox");
         for name in ["state", "logs", "run", "etc"] {
             fs::create_dir(dir.path().join(name)).expect("a directory");
@@ -41,11 +43,7 @@ impl Sandbox {
         fs::write(dir.path().join("filter"), filter).expect("written");
         let filter = fs::File::open(dir.path().join("filter")).expect("opened");
         let sandbox = Sandbox { dir, filter };
-        let (status, said) = process::run(sandbox.command("true", &[])?, None, LIMIT)?;
-        match status.success() {
-            true => Ok(sandbox),
-            false => Err(format!("bubblewrap cannot build a sandbox here: {said}")),
-        }
+        process::probe(sandbox.command("true", &[]).unwrap()).map(|_| sandbox)
     }
 
     /// Builds a command that runs `program` in the sandbox.
@@ -206,7 +204,8 @@ fn exercise_server_in_sandbox(unit: &str) {
     assert_restricted(&sandbox);
     let realm = need!("Kerberos in the sandbox", Realm::start("SANDBOX.TEST"));
     let pki = Pki::new();
-    need!("JKS in the sandbox", pki.key_stores("server").and_then(|()| pki.trust_stores()));
+    need!("JKS in the sandbox", require_tool("keytool").and(require_tool("openssl")));
+    pki.key_stores("server").and_then(|()| pki.trust_stores()).unwrap();
     let plain = ports::free();
     let secure = ports::free();
     let config = configuration(&sandbox, &realm, &pki, plain, secure);

@@ -8,6 +8,7 @@ use std::process::Command;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::server::{Kind, Spec};
+use crate::support::skip::Missing;
 use crate::support::{java, ox};
 use crate::wrappers::wrappers;
 
@@ -32,7 +33,7 @@ fn wrapper(name: &str, conf: &Path, args: &[&str]) -> Command {
     command
 }
 
-fn java_tool(name: &str, args: &[&str]) -> Result<Command, String> {
+fn java_tool(name: &str, args: &[&str]) -> Result<Command, Missing> {
     let java = java::java(Kind::Java396)?;
     let mut command = Command::new("timeout");
     command.args(["60", "java"]).args(java.get_args()).args([

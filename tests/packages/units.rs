@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::pki::require_tool;
 use crate::support::process;
+use crate::support::skip::Missing;
 
 /// The oldest systemd that the service starts on (EL7).
 const OLDEST: u32 = 219;
@@ -148,8 +150,9 @@ fn the_drop_ins_for_old_systemd_use_only_what_version_219_knows() {
 
 #[test]
 fn old_systemd_allows_no_system_call_that_a_new_one_refuses() {
+    need!("systemd's lists of system calls", require_tool("systemd-analyze"));
     let allowed = |file| super::seccomp::allowed(&super::seccomp::lines_of(file));
-    let new = need!("systemd's lists of system calls", allowed("oxkeeper.service"));
+    let new = allowed("oxkeeper.service").unwrap();
     let old = allowed("old-systemd.conf").expect("names only");
     assert!(old.len() > 100);
     assert_eq!(old.difference(&new).collect::<Vec<_>>(), Vec::<&String>::new());
@@ -226,7 +229,12 @@ fn drop_ins_for_other_accounts_can_read_their_configuration() {
 
 /// Runs `systemd-analyze security` on the unit and an optional drop-in. Returns whether the exposure is
 /// within `threshold`, and the line that reports it.
-fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), String> {
+fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), Missing> {
+    let mut help = Command::new("systemd-analyze");
+    help.arg("--help");
+    if !process::probe(help)?.contains("--offline") {
+        return Err(Missing::new("systemd-analyze is too old to examine a unit that is not loaded"));
+    }
     let home = Dir::new("units");
     for name in ["oxkeeper.service", "oxkeeper@.service"] {
         let text = fs::read_to_string(root().join(name)).expect(name);
@@ -239,9 +247,9 @@ fn exposure(drop_in: Option<&str>, threshold: &str) -> Result<(bool, String), St
     let mut command = Command::new("systemd-analyze");
     command.arg("security").arg("--offline=true").arg(format!("--threshold={threshold}"));
     command.arg(format!("--root={}", home.path().display())).arg("--no-pager").arg("oxkeeper.service");
-    let (status, text) = process::run(command, None, Duration::from_secs(60))?;
+    let (status, text) = process::run(command, None, Duration::from_secs(60)).unwrap();
     let said = text.lines().find(|line| line.contains("Overall exposure level")).map(str::to_owned);
-    said.map(|said| (status.success(), said)).ok_or(text)
+    Ok((status.success(), said.expect(&text)))
 }
 
 #[test]
@@ -281,7 +289,7 @@ fn systemd_finds_nothing_wrong_in_the_units() {
         home.write(&format!("usr/lib/systemd/system/{name}"), &text);
     }
     command.args(["oxkeeper.service", "oxkeeper@one.service"]);
-    let (status, said) =
-        need!("systemd-analyze verify", process::run(command, None, Duration::from_secs(60)));
+    need!("systemd-analyze verify", require_tool("systemd-analyze"));
+    let (status, said) = process::run(command, None, Duration::from_secs(60)).unwrap();
     assert!(status.success() && !said.contains("oxkeeper"), "{status}: {said}");
 }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use crate::need;
 use crate::support::dirs::{Dir, copy_into};
 use crate::support::server::Kind;
+use crate::support::skip::Missing;
 use crate::support::{fourlw, java, ox, ports, process};
 
 /// The path of ZooKeeper's script, as installed by Debian.
@@ -41,7 +42,7 @@ pub(crate) fn wrappers() -> PathBuf {
 }
 
 impl Installation {
-    fn new(kind: Kind) -> Result<Installation, String> {
+    fn new(kind: Kind) -> Result<Installation, Missing> {
         let dir = Dir::new("wrappers");
         let port = ports::free();
         let home = Installation { dir, kind, port };
@@ -53,8 +54,8 @@ impl Installation {
         );
         home.dir.write("conf/zoo.cfg", &zoo);
         if kind == Kind::Java396 {
-            let script =
-                fs::read_to_string(REFERENCE_SCRIPT).map_err(|e| format!("{REFERENCE_SCRIPT}: {e}"))?;
+            let script = fs::read_to_string(REFERENCE_SCRIPT)
+                .map_err(|e| Missing::new(format!("{REFERENCE_SCRIPT}: {e}")))?;
             let path = home.dir.write("bin/zkServer.sh", &script);
             fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("executable");
             // Set the same variables as a release's `zkEnv.sh`, but with the jars from the test cache.

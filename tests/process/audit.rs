@@ -13,7 +13,7 @@ use oxkeeper_core::proto::{OpCode, Request};
 use crate::audit_script::{self, delete, expect, login, plain, set};
 use crate::support::raw_client::Wire;
 use crate::support::server::{Server, Spec};
-use crate::support::{java, ox, process};
+use crate::support::{Kind, java, ox, process};
 use crate::{need, support};
 
 /// The operations that ZooKeeper audits.
@@ -72,7 +72,8 @@ fn script(server: &mut Server, mark: &str) -> Vec<String> {
 #[test]
 fn audit_records_match_zookeepers() {
     let java_spec = audited().flag("-Dzookeeper.audit.enable=true");
-    let mut java = need!("audit records of Java", java::start(&java_spec));
+    need!("audit records of Java", java::installed(Kind::Java396));
+    let mut java = java::start(&java_spec).unwrap();
     let javas = script(&mut java, " Slf4jAuditLogger - ");
     let mut ours = ox::start(&audited()).expect("a server");
     let ours = script(&mut ours, " audit: ");

@@ -19,6 +19,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::java;
 use crate::support::raw_client::{Wire, create_record};
 use crate::support::wait::eventually;
 use crate::support::{Kind, Server, Spec, ox, process};
@@ -179,7 +180,8 @@ fn the_members_files_account_for_every_znode_after_leader_kills() {
 
 #[test]
 fn writes_are_accounted_for_when_a_java_leader_is_killed() {
-    account_for_every_znode(need!("audit beside Java", audited_ensemble(Kind::Java396, true)), 1);
+    need!("audit beside Java", java::installed(Kind::Java396));
+    account_for_every_znode(audited_ensemble(Kind::Java396, true).unwrap(), 1);
 }
 
 fn account_for_every_znode(mut group: Group, kills: usize) {

@@ -11,6 +11,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::platform::{NOBODY, give_to_server};
 use crate::support::raw_client::Wire;
+use crate::support::skip::Missing;
 use crate::support::{Server, Spec, ox, ports, process, skip};
 
 fn run(args: &[&str]) -> Result<String, String> {
@@ -23,7 +24,7 @@ fn text(path: &Path) -> &str {
 }
 
 /// Returns a stopped server with one znode, and a directory that only root can enter, with a `backup` of it.
-fn backed_up_server() -> Result<(Server, Dir), String> {
+fn backed_up_server() -> Result<(Server, Dir), Missing> {
     skip::root()?;
     let mut server = ox::start(&Spec::new()).unwrap();
     assert_eq!(Wire::connect(server.port(), 30_000).unwrap().create("/a", b"", 0).unwrap(), 0);
@@ -57,7 +58,7 @@ fn a_restore_gives_only_the_data_to_the_service() {
 fn root_can_restore_a_volume_that_its_owner_cannot_reach() {
     let (_server, private) = need!("restore into a volume", backed_up_server());
     let permitted = capabilities(None).unwrap().permitted.contains(CapabilitySet::DAC_READ_SEARCH);
-    need!("restore into a volume", permitted.then_some(()).ok_or("needs CAP_DAC_READ_SEARCH".to_owned()));
+    need!("restore into a volume", permitted.then_some(()).ok_or(Missing::new("needs CAP_DAC_READ_SEARCH")));
     let volume = private.path().join("volume");
     fs::create_dir(&volume).unwrap();
     give_to_server(&volume);

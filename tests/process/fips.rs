@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::pki::require_tool;
 use crate::support::raw_client::Wire;
 use crate::support::server::Spec;
 use crate::support::{ox, ports, process, skip};
@@ -56,7 +57,8 @@ fn a_fips_build_logs_and_enforces_its_restrictions() {
         return skip::not_run(part, "this is no FIPS build: make fips makes one and runs this test");
     }
     let home = Dir::new("fips");
-    let store = need!(part, store(&home));
+    need!(part, require_tool("openssl"));
+    let store = store(&home).unwrap();
     let module = "org.apache.zookeeper.server.auth.DigestLoginModule required user_bob=\"b0b\"";
     let jaas = home.write("jaas.conf", &format!("Server {{ {module}; }};\n"));
     let secure = ports::free();

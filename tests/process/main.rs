@@ -36,7 +36,10 @@ mod rescue;
 mod service;
 mod shell;
 mod shell_input;
-#[path = "../support/mod.rs"]
-mod support;
 mod turned_away;
 mod tutorial;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
+support::load_generator!();

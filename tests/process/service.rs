@@ -96,7 +96,7 @@ fn a_path_that_only_systemd_expands_does_not_hide_the_installed_file() {
         let (status, output) = process::run(command, None, Duration::from_secs(60))?;
         if status.success() { Ok(output) } else { Err(output) }
     };
-    need!("a private /etc", run(&["true".as_ref()]));
+    need!("a private /etc", crate::support::skip::bubblewrap());
     let output = run(&[ox::binary().as_os_str(), "check".as_ref(), "--directories".as_ref()]).unwrap();
     assert!(output.contains("/installed\n"), "{output}");
 }

@@ -17,8 +17,6 @@ mod outcome;
 mod run;
 mod settings;
 mod site;
-#[path = "../support/mod.rs"]
-mod support;
 mod way_out;
 mod zookeeper;
 
@@ -31,6 +29,10 @@ use parking_lot::Mutex;
 
 use comparison::Verdict;
 use settings::Settings;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 

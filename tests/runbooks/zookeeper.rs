@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use crate::support::cache;
 use crate::support::jvm::Jvm;
+use crate::support::skip::Missing;
 use crate::{Result, store_dir};
 
 const JARS: [&str; 6] =
@@ -27,7 +28,7 @@ const FLAGS: [&str; 12] = [
 pub const SETTINGS: &str =
     "metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider\n";
 
-pub fn installation() -> std::result::Result<PathBuf, String> {
+pub fn installation() -> std::result::Result<PathBuf, Missing> {
     cache::jars("zookeeper-3.9.6")
 }
 

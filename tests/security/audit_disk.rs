@@ -17,7 +17,7 @@ use crate::support::ensemble::{Group, Plan};
 use crate::support::process::Process;
 use crate::support::raw_client::Wire;
 use crate::support::server::{Server, Spec};
-use crate::support::skip;
+use crate::support::slow_disk::SlowDisk;
 
 /// With paths of [`PATH_BYTES`], this many records are more than the audit queue holds.
 const WRITES: usize = 1600;
@@ -45,7 +45,7 @@ fn stall_audit_thread(pid: u32, home: &Path) -> Result<Process, String> {
 
 #[test]
 fn the_leaders_audit_disk_delays_only_its_own_writers() {
-    need!("a hanging audit disk", skip::root());
+    need!("a hanging audit disk", SlowDisk::possible());
     let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3])).expect("members");
     for id in group.ids() {
         let member = group.member(id);
@@ -59,7 +59,7 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
     let leader_port = group.member(leader).port();
     let connect = |port| Wire::connect(port, 30_000).expect("a session");
     let pid = group.member(leader).pid().expect("a process");
-    let stall = need!("a hanging audit disk", stall_audit_thread(pid, group.member(leader).home()));
+    let stall = stall_audit_thread(pid, group.member(leader).home()).unwrap();
     let completed = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -88,7 +88,7 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
 #[test]
 fn a_stopping_server_waits_for_its_audit_disk_and_reports_a_loss() {
     const REPORT: &str = "its last records may be lost";
-    need!("a hanging audit disk", skip::root());
+    need!("a hanging audit disk", SlowDisk::possible());
     for disk_recovers in [true, false] {
         let dir = Dir::new("audit-stop");
         let file = dir.path().join("audit.log");
@@ -98,7 +98,7 @@ fn a_stopping_server_waits_for_its_audit_disk_and_reports_a_loss() {
             .cfg(&format!("audit.file={}", file.display()));
         let mut server = Server::start(Kind::Oxkeeper, &spec).expect("a server");
         let pid = server.process().pid();
-        let stall = need!("a hanging audit disk", stall_audit_thread(pid, server.home()));
+        let stall = stall_audit_thread(pid, server.home()).unwrap();
         server.process().signal(Signal::TERM);
         if disk_recovers {
             // Longer than the other steps of a shutdown wait for their disks.

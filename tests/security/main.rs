@@ -12,7 +12,10 @@ mod inputs;
 mod kerberos;
 mod login;
 mod outgoing_login;
-#[path = "../support/mod.rs"]
-mod support;
 mod tls;
 mod unauthorized_peers;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
+support::load_generator!();

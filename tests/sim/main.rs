@@ -49,10 +49,12 @@ mod self_repair;
 mod silence;
 mod sites;
 mod standalone;
-#[path = "../support/mod.rs"]
-mod support;
 mod transcripts;
 mod world;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
 
 /// The server's allocator, which is faster than glibc's for the many small messages of a run.
 #[global_allocator]

@@ -4,6 +4,9 @@
 mod crash;
 mod damage;
 mod data_files;
-#[path = "../support/mod.rs"]
-mod support;
 mod takeover;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();
+support::load_generator!();

@@ -8,6 +8,7 @@
 use std::path::{Path, PathBuf};
 
 use super::kdc::Realm;
+use super::skip::Missing;
 
 /// The name of the machine account.
 pub const MACHINE: &str = "ZK1$";
@@ -36,13 +37,13 @@ impl ActiveDirectory {
     /// Creates the realms `CORP.TEST` and `USERS.TEST` and starts their KDCs.
     ///
     /// # Errors
-    /// Fails if MIT Kerberos is not installed or one of its tools fails.
-    pub fn start() -> Result<ActiveDirectory, String> {
+    /// Fails if MIT Kerberos is not installed.
+    pub fn start() -> Result<ActiveDirectory, Missing> {
         let mut corp = Realm::start("CORP.TEST")?;
         let mut users = Realm::start("USERS.TEST")?;
         let keytab = corp.path("machine.keytab");
-        join(&corp, MACHINE, &SERVICES, &keytab)?;
-        corp.trust(&mut users)?;
+        join(&corp, MACHINE, &SERVICES, &keytab).unwrap();
+        corp.trust(&mut users).unwrap();
         Ok(ActiveDirectory { corp, users, keytab })
     }
 }

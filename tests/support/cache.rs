@@ -6,6 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use super::skip::Missing;
+
 /// Returns the cache directory: `OXKEEPER_CACHE`, or `.cache/oxkeeper` in the home directory.
 pub fn root() -> PathBuf {
     match env::var_os("OXKEEPER_CACHE") {
@@ -15,7 +17,7 @@ pub fn root() -> PathBuf {
 }
 
 /// Returns the directory of a downloaded set of jars, such as `zookeeper-3.9.6` or `curator-5.9.0`.
-pub fn jars(set: &str) -> Result<PathBuf, String> {
+pub fn jars(set: &str) -> Result<PathBuf, Missing> {
     let dir = root().join("java").join(set);
     if dir.join(".complete").is_file() { Ok(dir) } else { Err(why_not(set)) }
 }
@@ -26,55 +28,55 @@ pub fn java_conf() -> PathBuf {
 }
 
 /// Returns the path of Debian's ZooKeeper 3.8.0 jar. Its manifest lists its dependencies.
-pub fn debian_jar() -> Result<PathBuf, String> {
+pub fn debian_jar() -> Result<PathBuf, Missing> {
     existing("/usr/share/java/zookeeper.jar", "debian-zkcli")
 }
 
 /// Returns the path of Debian's `zkCli.sh`.
-pub fn debian_zkcli() -> Result<PathBuf, String> {
+pub fn debian_zkcli() -> Result<PathBuf, Missing> {
     existing("/usr/share/zookeeper/bin/zkCli.sh", "debian-zkcli")
 }
 
 /// Returns the path of `cli_mt`, the C client's shell from Debian's `zookeeper-bin` package.
-pub fn c_client() -> Result<PathBuf, String> {
+pub fn c_client() -> Result<PathBuf, Missing> {
     existing("/usr/lib/zookeeper/bin/cli_mt", "c-client")
 }
 
 /// Returns the path of a program that authenticates using the C client with Cyrus SASL. Its source is
 /// `tests/interop/clients/sasl/login.c`.
-pub fn c_sasl() -> Result<PathBuf, String> {
+pub fn c_sasl() -> Result<PathBuf, Missing> {
     built("c-sasl", "login", "c-sasl")
 }
 
 /// Returns the path of a program that authenticates using the `zookeeper-client` crate. Its source is in
 /// `tests/interop/clients/sasl/rust`.
-pub fn rust_client() -> Result<PathBuf, String> {
+pub fn rust_client() -> Result<PathBuf, Missing> {
     built("rust-client", "login", "rust-client")
 }
 
 /// Returns the path of a program that uses `go-zookeeper`. Its source is in `tests/interop/clients/refusals/go`.
-pub fn go_client() -> Result<PathBuf, String> {
+pub fn go_client() -> Result<PathBuf, Missing> {
     built("go-client", "refused", "go-client")
 }
 
 /// Returns the library directory of the oldest MIT Kerberos version that the server supports.
-pub fn old_kerberos() -> Result<PathBuf, String> {
+pub fn old_kerberos() -> Result<PathBuf, Missing> {
     built("old-krb5", "lib", "old-krb5")
 }
 
 /// Returns the Python interpreter of the virtual environment that contains kazoo and its test dependencies.
-pub fn kazoo_python() -> Result<PathBuf, String> {
+pub fn kazoo_python() -> Result<PathBuf, Missing> {
     built("venv", "bin/python", "kazoo")
 }
 
 /// Returns the directory that holds the Python package of Grafana's Foundation SDK.
-pub fn grafana_sdk() -> Result<PathBuf, String> {
+pub fn grafana_sdk() -> Result<PathBuf, Missing> {
     let dir = root().join("grafana-sdk");
     if dir.join(".complete").is_file() { Ok(dir) } else { Err(why_not("grafana-sdk")) }
 }
 
 /// Returns the directory of kazoo's source distribution, which includes its upstream tests.
-pub fn kazoo_source() -> Result<PathBuf, String> {
+pub fn kazoo_source() -> Result<PathBuf, Missing> {
     let entries = fs::read_dir(root()).map_err(|_| why_not("kazoo"))?;
     entries
         .flatten()
@@ -85,43 +87,36 @@ pub fn kazoo_source() -> Result<PathBuf, String> {
 }
 
 /// Returns the prefix of Heimdal's KCM daemon and its libraries.
-pub fn kcm() -> Result<PathBuf, String> {
+pub fn kcm() -> Result<PathBuf, Missing> {
     Some(root().join("kcm/usr")).filter(|path| path.is_dir()).ok_or_else(|| why_not("kcm"))
 }
 
 /// Finds `prometheus` or `promtool` on the `PATH`, or else in the copy of Debian's package in the cache.
-pub fn prometheus(tool: &str) -> Result<PathBuf, String> {
-    installed_or_cached("prometheus", tool)
-}
-
-/// The etcd server: the machine's, or that of Debian's package in the cache.
-pub fn etcd() -> Result<PathBuf, String> {
-    installed_or_cached("etcd", "etcd")
-}
-
-fn installed_or_cached(package: &str, program: &str) -> Result<PathBuf, String> {
+pub fn prometheus(tool: &str) -> Result<PathBuf, Missing> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let dirs = env::split_paths(&path).chain([root().join(package)]);
-    dirs.map(|dir| dir.join(program)).find(|file| file.is_file()).ok_or_else(|| why_not(package))
+    let dirs = env::split_paths(&path).chain([root().join("prometheus")]);
+    dirs.map(|dir| dir.join(tool)).find(|file| file.is_file()).ok_or_else(|| why_not("prometheus"))
 }
 
 /// Returns the reason why the setup script could not install `what`.
-pub fn why_not(what: &str) -> String {
+pub fn why_not(what: &str) -> Missing {
     let listed = fs::read_to_string(root().join("not-had.txt")).unwrap_or_default();
-    listed.lines().filter_map(|line| line.split_once('\t')).find(|(name, _)| *name == what).map_or_else(
-        || format!("{what} is not in the cache; run packaging/setup.sh test"),
-        |(name, reason)| format!("{name}: {reason}"),
-    )
+    let why =
+        listed.lines().filter_map(|line| line.split_once('\t')).find(|(name, _)| *name == what).map_or_else(
+            || format!("{what} is not in the cache; run packaging/setup.sh test"),
+            |(name, reason)| format!("{name}: {reason}"),
+        );
+    Missing::new(why)
 }
 
 /// Returns the path of `program` in a locally built component, if that build has completed.
-fn built(part: &str, program: &str, named: &str) -> Result<PathBuf, String> {
+fn built(part: &str, program: &str, named: &str) -> Result<PathBuf, Missing> {
     let (part, complete) = (root().join(part), root().join(part).join(".complete"));
     let program = part.join(program);
     if complete.is_file() && program.exists() { Ok(program) } else { Err(why_not(named)) }
 }
 
-fn existing(path: &str, name: &str) -> Result<PathBuf, String> {
+fn existing(path: &str, name: &str) -> Result<PathBuf, Missing> {
     let path = Path::new(path);
     if path.exists() { Ok(path.to_path_buf()) } else { Err(why_not(name)) }
 }

@@ -4,6 +4,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use super::skip::Missing;
 use super::{process, skip};
 
 /// Set in the environment of the test program that runs inside the namespace.
@@ -16,12 +17,11 @@ fn in_new_namespace() -> Command {
     command
 }
 
-fn available() -> Result<(), String> {
+fn available() -> Result<(), Missing> {
     skip::root()?;
     let mut probe = in_new_namespace();
     probe.arg("true");
-    let (status, output) = process::run(probe, None, LIMIT)?;
-    status.success().then_some(()).ok_or(output)
+    process::probe(probe).map(drop)
 }
 
 /// Starts the test program again in a new namespace, where the test `name` of `module` calls this function

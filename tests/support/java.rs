@@ -5,7 +5,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use super::pki::require_tool;
 use super::server::{Kind, Spec};
+use super::skip::Missing;
 use super::{Server, cache};
 
 /// Starts Apache ZooKeeper 3.9.6, the reference implementation.
@@ -16,11 +18,20 @@ pub fn start(spec: &Spec) -> Result<Server, String> {
     Server::start(Kind::Java396, spec)
 }
 
+/// Checks that this machine can run a server of this kind.
+///
+/// # Errors
+/// Fails if `kind` is a version of ZooKeeper that is not installed.
+pub fn installed(kind: Kind) -> Result<(), Missing> {
+    if kind == Kind::Oxkeeper { Ok(()) } else { classpath(kind).map(drop) }
+}
+
 /// Returns the class path of a ZooKeeper version.
 ///
 /// # Errors
 /// Fails if that version is not installed.
-pub fn classpath(kind: Kind) -> Result<String, String> {
+pub fn classpath(kind: Kind) -> Result<String, Missing> {
+    require_tool("java")?;
     let conf = cache::java_conf();
     let jars = match kind {
         Kind::Java397 => cache::jars("zookeeper-3.9.7")?.join("*"),
@@ -34,7 +45,7 @@ pub fn classpath(kind: Kind) -> Result<String, String> {
         Kind::Client3412 => cache::jars("zookeeper-3.4.12")?.join("*"),
         Kind::Java3414 => cache::jars("zookeeper-3.4.14")?.join("*"),
         Kind::Debian380 => cache::debian_jar()?,
-        Kind::Oxkeeper => return Err("Oxkeeper has no class path".to_owned()),
+        Kind::Oxkeeper => panic!("Oxkeeper has no class path"),
     };
     Ok(format!("{}:{}", conf.display(), jars.display()))
 }
@@ -43,7 +54,7 @@ pub fn classpath(kind: Kind) -> Result<String, String> {
 ///
 /// # Errors
 /// Fails if that version is not installed.
-pub fn java(kind: Kind) -> Result<Command, String> {
+pub fn java(kind: Kind) -> Result<Command, Missing> {
     let mut command = Command::new("java");
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-Xmx128m"]);
     command.args(["-Dfile.encoding=UTF-8", "-cp", &classpath(kind)?]);
@@ -55,7 +66,7 @@ pub fn java(kind: Kind) -> Result<Command, String> {
 ///
 /// # Errors
 /// Fails if that version is not installed.
-pub fn zkcli(kind: Kind, address: &str) -> Result<Command, String> {
+pub fn zkcli(kind: Kind, address: &str) -> Result<Command, Missing> {
     let mut command = java(kind)?;
     command.args(["-Doxkeeper.log=OFF", "org.apache.zookeeper.ZooKeeperMain", "-server", address]);
     Ok(command)
@@ -66,11 +77,11 @@ pub fn zkcli(kind: Kind, address: &str) -> Result<Command, String> {
 ///
 /// # Errors
 /// Fails if that version is not installed.
-pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, String> {
+pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, Missing> {
     let set = classpath(kind)?;
     let (conf, jars) = set.split_once(':').unwrap_or(("", &set));
     let dir = Path::new(jars.strip_suffix("/*").unwrap_or(jars));
-    let entries = std::fs::read_dir(dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+    let entries = std::fs::read_dir(dir).map_err(|e| Missing::new(format!("{}: {e}", dir.display())))?;
     let mut path = vec![conf.to_owned()];
     path.extend(entries.flatten().filter_map(|entry| {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -87,7 +98,7 @@ pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, String> {
 ///
 /// # Errors
 /// Fails if that version is not installed.
-pub fn serve_command(kind: Kind, spec: &Spec, config: &Path) -> Result<Command, String> {
+pub fn serve_command(kind: Kind, spec: &Spec, config: &Path) -> Result<Command, Missing> {
     let heap = if spec.heap_mib == 0 { 256 } else { spec.heap_mib };
     let mut command = Command::new("java");
     command.arg(format!("-Xmx{heap}m"));

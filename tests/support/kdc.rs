@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use super::dirs::Dir;
 use super::ports;
 use super::process::{self, Process};
+use super::skip::Missing;
 
 /// Timeout for a Kerberos command.
 const COMMAND: Duration = Duration::from_secs(30);
@@ -40,8 +41,11 @@ impl Realm {
     /// Creates a realm with the given name, such as `ZK.TEST`, and starts its KDC.
     ///
     /// # Errors
-    /// Fails if MIT Kerberos is not installed. If the KDC does not start, the error contains its log.
-    pub fn start(name: &str) -> Result<Realm, String> {
+    /// Fails if MIT Kerberos is not installed.
+    ///
+    /// # Panics
+    /// Panics if the KDC does not start.
+    pub fn start(name: &str) -> Result<Realm, Missing> {
         Realm::start_at(name, Ipv4Addr::LOCALHOST)
     }
 
@@ -49,7 +53,10 @@ impl Realm {
     ///
     /// # Errors
     /// Fails like [`Realm::start`].
-    pub fn start_at(name: &str, address: Ipv4Addr) -> Result<Realm, String> {
+    pub fn start_at(name: &str, address: Ipv4Addr) -> Result<Realm, Missing> {
+        for program in ["kdb5_util", "krb5kdc", "kadmin.local", "kinit"] {
+            find(program)?;
+        }
         let dir = Dir::new("realm");
         let kdcs = BTreeMap::from([(name.to_owned(), ports::free())]);
         let mut realm =
@@ -57,8 +64,8 @@ impl Realm {
         realm.write_krb5_conf();
         realm.write_kdc_conf();
         let secret = realm.secret();
-        realm.run("kdb5_util", &["-r", name, "create", "-s", "-P", &secret], None)?;
-        realm.kdc_start()?;
+        realm.run("kdb5_util", &["-r", name, "create", "-s", "-P", &secret], None).unwrap();
+        realm.kdc_start().unwrap_or_else(|why| panic!("{why}"));
         Ok(realm)
     }
 
@@ -371,12 +378,12 @@ pub fn shift_clock(cache: &Path, seconds: i32) {
 }
 
 /// Finds an installed Kerberos program.
-fn find(program: &str) -> Result<PathBuf, String> {
+fn find(program: &str) -> Result<PathBuf, Missing> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     // Daemons and administration tools are often not on an ordinary user's `PATH`.
     let dirs = std::env::split_paths(&path).chain(["/usr/sbin", "/sbin", "/usr/bin"].map(PathBuf::from));
     let mut found = dirs.map(|dir| dir.join(program)).filter(|path| path.is_file());
-    found.next().ok_or_else(|| format!("{program} is not installed (MIT Kerberos: KDC, kadmin.local, kinit)"))
+    found.next().ok_or_else(|| Missing::new(format!("{program} of MIT Kerberos is not installed")))
 }
 
 fn output_or_error(

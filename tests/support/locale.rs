@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::dirs::Dir;
 use super::process;
+use super::skip::Missing;
 
 /// The values of `LANG` that the tests of migration use.
 pub const NAMES: [&str; 3] = ["C", "zh_CN.GBK", "zh_CN.UTF-8"];
@@ -23,18 +24,18 @@ impl Locale {
     ///
     /// # Errors
     /// Fails if the machine lacks `localedef` or the locale's sources.
-    pub fn new(name: &str) -> Result<Locale, String> {
+    pub fn new(name: &str) -> Result<Locale, Missing> {
         let locale = Locale { name: name.to_owned(), dir: Dir::new("locale") };
         let Some((language, charset)) = name.split_once('.') else { return Ok(locale) };
         let mut compile = Command::new("localedef");
         compile.args(["-i", language, "-f", charset]).arg(locale.dir.path().join(name));
-        let (_, messages) = process::run(compile, None, LIMIT)?;
+        let (_, messages) = process::run(compile, None, LIMIT).map_err(Missing::new)?;
         // A program that cannot load its locale silently uses `C`.
         let mut query = Command::new("locale");
         query.arg("charmap").envs(locale.env());
-        let (_, loaded) = process::run(query, None, LIMIT)?;
+        let (_, loaded) = process::run(query, None, LIMIT).map_err(Missing::new)?;
         if loaded.trim() != charset {
-            return Err(format!("the locale {name} cannot be compiled: {messages}"));
+            return Err(Missing::new(format!("the locale {name} cannot be compiled: {messages}")));
         }
         Ok(locale)
     }

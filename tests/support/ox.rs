@@ -5,14 +5,12 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use super::server::{Kind, Spec};
-use super::{Server, platform};
+use super::{Server, cargo, platform};
 
 /// The binary under test: the one that Cargo built, or the program that `OXKEEPER_TEST_BINARY` names.
 pub fn binary() -> &'static Path {
     static BINARY: LazyLock<PathBuf> = LazyLock::new(|| {
-        std::env::var_os("OXKEEPER_TEST_BINARY")
-            .unwrap_or_else(|| env!("CARGO_BIN_EXE_oxkeeper").into())
-            .into()
+        std::env::var_os("OXKEEPER_TEST_BINARY").unwrap_or_else(|| cargo::paths().binary.into()).into()
     });
     &BINARY
 }

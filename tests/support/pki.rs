@@ -14,8 +14,9 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-use crate::support::dirs::Dir;
-use crate::support::{Spec, ports, process};
+use super::skip::Missing;
+use crate::dirs::Dir;
+use crate::{Spec, ports, process};
 
 /// The password of every store.
 pub const PASSWORD: &str = "changeit";
@@ -90,6 +91,12 @@ pub struct Pki {
     dir: Dir,
     /// The authority that issued the certificates.
     pub ca: Authority,
+}
+
+impl Default for Pki {
+    fn default() -> Pki {
+        Pki::new()
+    }
 }
 
 impl Pki {
@@ -281,8 +288,8 @@ impl Pki {
 ///
 /// # Errors
 /// Fails if the tool is not installed.
-pub fn require_tool(tool: &str) -> Result<(), String> {
+pub fn require_tool(tool: &str) -> Result<(), Missing> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).any(|dir: PathBuf| Path::new(&dir).join(tool).is_file());
-    if found { Ok(()) } else { Err(format!("{tool} is not installed")) }
+    if found { Ok(()) } else { Err(Missing::new(format!("{tool} is not installed"))) }
 }

@@ -13,11 +13,14 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::platform;
+use super::skip::Missing;
 
 /// How long a process may take to exit after SIGTERM before it is killed.
 const GRACE: Duration = Duration::from_secs(10);
 /// The interval at which a running process is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a [`probe`] may take.
+const PROBE_LIMIT: Duration = Duration::from_secs(120);
 
 /// A handle to a child process.
 pub struct Process {
@@ -138,4 +141,12 @@ pub fn run(
         Some(status) => Ok((status, process.log())),
         None => Err(format!("{named} did not end within {limit:?}; it printed:\n{}", process.log())),
     }
+}
+
+/// Runs a command that only finds out whether the machine has something, and returns its output. The command must
+/// not run Oxkeeper, because its failure skips the test.
+pub fn probe(command: Command) -> Result<String, Missing> {
+    let program = command.get_program().display().to_string();
+    let (status, output) = run(command, None, PROBE_LIMIT).map_err(Missing::new)?;
+    if status.success() { Ok(output) } else { Err(Missing::new(format!("{program}: {output}"))) }
 }

@@ -286,6 +286,6 @@ impl Server {
 fn command(kind: Kind, spec: &Spec, config: &Path) -> Result<Command, String> {
     match kind {
         Kind::Oxkeeper => Ok(super::ox::serve_command(spec, config)),
-        java => super::java::serve_command(java, spec, config),
+        java => Ok(super::java::serve_command(java, spec, config)?),
     }
 }

@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::ensemble::group::SETTLE;
-use super::skip;
+use super::skip::Missing;
+use super::{process, skip};
 
 /// How long a sync takes on a slow disk.
 pub const SYNC_DELAY: Duration = Duration::from_secs(2);
@@ -23,14 +24,10 @@ impl SlowDisk {
         command
     }
 
-    pub fn possible() -> Result<(), String> {
+    pub fn possible() -> Result<(), Missing> {
         // The server is not dumpable, so even its own user cannot attach to it.
         skip::root()?;
-        let tried = SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)
-            .output()
-            .map_err(|e| format!("strace: {e}"))?;
-        let said = || String::from_utf8_lossy(&tried.stderr).trim().to_owned();
-        if tried.status.success() { Ok(()) } else { Err(said()) }
+        process::probe(SlowDisk::trace(&["true"], "fdatasync", SYNC_DELAY)).map(drop)
     }
 
     pub fn of(pid: u32) -> SlowDisk {

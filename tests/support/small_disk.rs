@@ -4,16 +4,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use super::process;
+use super::skip::Missing;
+
 /// A mounted tmpfs.
 pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    pub fn mount(at: &Path, mebibytes: u32) -> Result<SmallDisk, String> {
+    pub fn mount(at: &Path, mebibytes: u32) -> Result<SmallDisk, Missing> {
         let mut command = Command::new("mount");
         command.args(["-t", "tmpfs", "-o", &format!("size={mebibytes}m"), "tmpfs"]).arg(at);
-        let output = command.output().map_err(|e| format!("mount: {e}"))?;
-        let said = || format!("mount: {}", String::from_utf8_lossy(&output.stderr).trim());
-        if output.status.success() { Ok(SmallDisk(at.to_path_buf())) } else { Err(said()) }
+        process::probe(command).map(|_| SmallDisk(at.to_path_buf()))
     }
 
     pub fn path(&self) -> &Path {

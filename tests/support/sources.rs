@@ -11,7 +11,7 @@ pub struct Line {
 
 /// The production code of a crate or a module, such as `core/zab`: all lines except comments and test modules.
 pub fn lines(module: &str) -> Vec<Line> {
-    let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let src = crate::repository::root().join("src");
     let mut files = Vec::new();
     let single = src.join(format!("{module}.rs"));
     if single.exists() {

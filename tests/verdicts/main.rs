@@ -6,6 +6,8 @@
 mod data;
 mod members;
 mod runner;
-#[path = "../support/mod.rs"]
-mod support;
 mod table;
+
+use oxkeeper_test_support::{self as support, need};
+
+support::test_program!();

@@ -34,7 +34,7 @@ impl SecureEnv {
     /// Starts a realm with its KDC, and creates two keytabs and a certificate.
     pub fn new() -> io::Result<Self> {
         let text = |why: String| io::Error::other(why);
-        let realm = Realm::start("BENCH.TEST").map_err(text)?;
+        let realm = Realm::start("BENCH.TEST").map_err(io::Error::other)?;
         oxkeeper::kerberos::use_krb5_conf(&realm.krb5_conf()).map_err(|e| text(e.to_string()))?;
         let server_keytab = realm.keytab(&["zookeeper/localhost"]).map_err(text)?;
         let client_keytab = realm.keytab(&["alice"]).map_err(text)?;

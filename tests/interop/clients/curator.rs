@@ -18,7 +18,9 @@ use crate::clients::control::run_with_control;
 use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::pki::require_tool;
 use crate::support::size::is_full;
+use crate::support::skip::Missing;
 use crate::support::{Kind, cache, ox, process};
 
 /// Returns the number of JVMs that run tests in parallel. The tests spend most of their time waiting.
@@ -33,7 +35,8 @@ struct Suite {
 
 impl Suite {
     /// Finds the jars, and compiles the test runner and the replacement `TestingServer`.
-    fn prepare() -> Result<Self, String> {
+    fn prepare() -> Result<Self, Missing> {
+        require_tool("javac")?;
         let server = cache::jars("zookeeper-3.9.6")?;
         let curator = cache::jars("curator-5.9.0")?;
         let jars =
@@ -41,8 +44,10 @@ impl Suite {
         let classpath = jars.map(|jar| jar.display().to_string()).join(":");
         let suite = Self { home: Dir::new("curator"), classpath };
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/clients/curator");
-        suite.compile("runner", &sources.join("Run.java"))?;
-        suite.compile("external", &sources.join("external/org/apache/curator/test/TestingServer.java"))?;
+        suite.compile("runner", &sources.join("Run.java")).unwrap();
+        suite
+            .compile("external", &sources.join("external/org/apache/curator/test/TestingServer.java"))
+            .unwrap();
         Ok(suite)
     }
 

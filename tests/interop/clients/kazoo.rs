@@ -26,6 +26,7 @@ use crate::clients::outcomes::{Outcome, Outcomes};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::size::is_full;
+use crate::support::skip::Missing;
 use crate::support::{Kind, cache, java, ox, ports, process};
 
 /// Matches the harness's settings to drop for tests without SASL: those of the TLS port and of the `sasl`
@@ -78,7 +79,7 @@ struct Suite {
 }
 
 impl Suite {
-    fn find(dropped: &'static str) -> Result<Self, String> {
+    fn find(dropped: &'static str) -> Result<Self, Missing> {
         let python = cache::kazoo_python()?;
         let source = cache::kazoo_source()?;
         Ok(Self {
@@ -91,7 +92,7 @@ impl Suite {
     }
 
     /// Creates a suite that runs with SASL on `servers` servers.
-    fn with_sasl(servers: u16) -> Result<Self, String> {
+    fn with_sasl(servers: u16) -> Result<Self, Missing> {
         let environment = Some(KazooEnvironment::new(servers)?);
         Ok(Self { environment, ..Self::find(WITH_LOGINS)? })
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::skip::Missing;
 use crate::support::{Kind, Spec, cache, java, ox, process};
 
 const EXPECTED: [&str; 6] = [
@@ -50,12 +51,12 @@ fn check_java(kind: Kind) {
 }
 
 /// The directory into which `packaging/setup.sh` installs kazoo 2.8.
-fn old_kazoo() -> Result<PathBuf, String> {
+fn old_kazoo() -> Result<PathBuf, Missing> {
     let dir = cache::root().join("old-kazoo");
     if dir.join(".complete").is_file() { Ok(dir) } else { Err(cache::why_not("kazoo")) }
 }
 
-fn kazoo() -> Result<Command, String> {
+fn kazoo() -> Result<Command, Missing> {
     let mut client = Command::new(cache::kazoo_python()?);
     client.arg(source("limited.py")).env("PYTHONDONTWRITEBYTECODE", "1").env_remove("PYTHONPATH");
     Ok(client)
@@ -93,7 +94,10 @@ fn kazoo_2_11_keeps_its_session() {
 #[test]
 fn the_c_client_keeps_its_session() {
     let header = Path::new("/usr/include/zookeeper/zookeeper.h").metadata();
-    need!("limits with the C client", header.map_err(|_| "libzookeeper-mt-dev is not installed".to_owned()));
+    need!(
+        "limits with the C client",
+        header.map_err(|_| Missing::new("libzookeeper-mt-dev is not installed"))
+    );
     let dir = Dir::new("limited-c");
     let program = dir.path().join("limited");
     let mut cc = Command::new("cc");

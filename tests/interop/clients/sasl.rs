@@ -17,6 +17,7 @@ use crate::clients::OURS;
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
+use crate::support::skip::Missing;
 use crate::support::{Kind, Server, Spec, cache, java, ox, process, skip};
 
 const TIMEOUT: Duration = Duration::from_secs(240);
@@ -47,16 +48,16 @@ const PASSWORD: &str = "correct horse";
 const OTHER: &str = "zookeeper/elsewhere";
 
 impl Credentials {
-    fn new() -> Result<(Credentials, PathBuf), String> {
+    fn new() -> Result<(Credentials, PathBuf), Missing> {
         let realm = Realm::start("ZK.TEST")?;
-        let server = realm.keytab(&["zookeeper/localhost", "zookeeper/127.0.0.1"])?;
-        let keytab = realm.keytab(&["alice"])?;
-        realm.principals(&[OTHER, "elsewhere/localhost", "elsewhere/127.0.0.1"])?;
-        realm.user("bob", "a password")?;
-        let cache = realm.kinit_password("bob", "a password", &[])?;
-        let expired = realm.kinit_keytab("alice", &keytab, &["-l", "1s"])?;
+        let server = realm.keytab(&["zookeeper/localhost", "zookeeper/127.0.0.1"]).unwrap();
+        let keytab = realm.keytab(&["alice"]).unwrap();
+        realm.principals(&[OTHER, "elsewhere/localhost", "elsewhere/127.0.0.1"]).unwrap();
+        realm.user("bob", "a password").unwrap();
+        let cache = realm.kinit_password("bob", "a password", &[]).unwrap();
+        let expired = realm.kinit_keytab("alice", &keytab, &["-l", "1s"]).unwrap();
         let given = Credentials { realm, keytab, cache, expired, home: Dir::new("sasl") };
-        given.wait_for_ticket_expiry()?;
+        given.wait_for_ticket_expiry().unwrap();
         Ok((given, server))
     }
 

@@ -12,6 +12,7 @@ use crate::clients::transcript::{Transcript, difference};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::process;
+use crate::support::skip::Missing;
 use crate::support::{Kind, Server, Spec, cache, java};
 
 /// Time limit for a script. Scripts finish within seconds, so reaching this limit means that a command hangs.
@@ -29,7 +30,7 @@ enum Client {
 }
 
 impl Client {
-    fn command(self, address: &str) -> Result<Command, String> {
+    fn command(self, address: &str) -> Result<Command, Missing> {
         let mut command = match self {
             Self::Main396 => java::zkcli_plain(Kind::Java396, address)?,
             Self::Main3412 => java::zkcli_plain(Kind::Client3412, address)?,

@@ -4,6 +4,7 @@
 //! listed in `tests/data/config-differences.txt`, each with its reason. An exception that no test case needs
 //! is an error.
 
+use crate::support::skip::Missing;
 use crate::{need, support};
 
 mod digests;
@@ -94,15 +95,15 @@ fn cases() -> Vec<Case> {
 }
 
 /// Runs the cases through ZooKeeper's classes and returns one result per case.
-fn java_results(cases: &[Case]) -> Result<Vec<String>, String> {
+fn java_results(cases: &[Case]) -> Result<Vec<String>, Missing> {
     let dir = Dir::new("settings");
     let lines: String = cases.iter().map(|case| format!("{}\t{}\n", case.key.name, case.value)).collect();
     let input = dir.path().join("cases");
-    std::fs::write(&input, lines).map_err(|e| e.to_string())?;
+    std::fs::write(&input, lines).unwrap();
     let mut command = java::java(Peer::Java396)?;
     command.arg("-Doxkeeper.log=OFF").current_dir(dir.path());
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/config_values/Settings.java"));
-    let (status, output) = process::run(command, Some(&input), Duration::from_secs(1800))?;
+    let (status, output) = process::run(command, Some(&input), Duration::from_secs(1800)).unwrap();
     assert!(status.success(), "{output}");
     Ok(output.lines().filter_map(|line| line.strip_prefix("answer\t")).map(str::to_owned).collect())
 }

@@ -10,6 +10,7 @@
 use crate::mixed::cell;
 use crate::support::ensemble::{Plan, Sasl, Security};
 use crate::support::size::is_full;
+use crate::support::skip::Missing;
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java, skip};
 
@@ -86,7 +87,7 @@ impl Cell {
     }
 
     /// Checks that this machine has the software that the cell needs.
-    fn check_prerequisites(&self) -> Result<(), String> {
+    fn check_prerequisites(&self) -> Result<(), Missing> {
         java::classpath(self.java)?;
         if self.security.sasl == Sasl::Kerberos {
             crate::support::ensemble::site::available()

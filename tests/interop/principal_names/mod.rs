@@ -7,6 +7,7 @@ mod patterns;
 
 use crate::need;
 use crate::support;
+use crate::support::skip::Missing;
 
 use oxkeeper_core::auth::names::{NamePolicy, Principal, SUPER};
 use oxkeeper_core::auth::reason::Reason;
@@ -162,17 +163,17 @@ fn cases() -> Vec<Case> {
 }
 
 /// Runs the cases through ZooKeeper's classes, and returns one line of output per case.
-fn java(cases: &[Case]) -> Result<Vec<String>, String> {
+fn java(cases: &[Case]) -> Result<Vec<String>, Missing> {
     let dir = Dir::new("names");
     let krb5 = dir.path().join("krb5.conf");
-    std::fs::write(&krb5, format!("[libdefaults]\n default_realm = {REALM}\n")).map_err(|e| e.to_string())?;
+    std::fs::write(&krb5, format!("[libdefaults]\n default_realm = {REALM}\n")).unwrap();
     let mut command = java::java(Kind::Java396)?;
     command.arg(format!("-Djava.security.krb5.conf={}", krb5.display())).arg("-Doxkeeper.log=OFF");
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/principal_names/Names.java"));
     let lines = cases.iter().map(|c| format!("{}\t{}\t{}\t{}\n", c.rules, c.host, c.realm, c.name));
     let input = dir.path().join("cases");
-    std::fs::write(&input, lines.collect::<String>()).map_err(|e| e.to_string())?;
-    let (status, output) = process::run(command, Some(&input), Duration::from_secs(120))?;
+    std::fs::write(&input, lines.collect::<String>()).unwrap();
+    let (status, output) = process::run(command, Some(&input), Duration::from_secs(120)).unwrap();
     assert!(status.success(), "{output}");
     let is_answer = |line: &&str| matches!(line.split('\t').next(), Some("OK" | "FAIL" | "BADRULES"));
     Ok(output.lines().filter(is_answer).map(str::to_owned).collect())

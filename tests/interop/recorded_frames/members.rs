@@ -6,6 +6,8 @@
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::java;
+use crate::support::skip::Missing;
 use crate::support::{Kind, Server, Spec, fourlw, ports};
 use bytes::{Bytes, BytesMut};
 use oxkeeper::net::election::{ElectionConfig, ElectionEvent, ElectionNetwork};
@@ -92,7 +94,7 @@ impl ScriptedMember {
     }
 
     /// Starts a Java member.
-    fn start_java(&self, id: u16) -> Result<Server, String> {
+    fn start_java(&self, id: u16) -> Result<Server, Missing> {
         let dir = self._home.path().join(id.to_string());
         std::fs::create_dir_all(&dir).expect("a directory");
         std::fs::write(dir.join("myid"), format!("{id}\n")).expect("a file");
@@ -100,7 +102,8 @@ impl ScriptedMember {
         for line in &self.lines {
             spec = spec.cfg(line);
         }
-        Server::launch(Kind::Java396, &spec)
+        java::installed(Kind::Java396)?;
+        Ok(Server::launch(Kind::Java396, &spec).unwrap())
     }
 
     /// Waits for a notification from member `from` that satisfies `wanted`.

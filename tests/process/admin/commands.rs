@@ -112,7 +112,8 @@ pub fn compared_commands() -> impl Iterator<Item = Command> {
 
 #[test]
 fn every_command_answers_with_javas_fields() {
-    let (java, java_port) = need!("admin: Java's commands", start(Kind::Java396, Spec::new()));
+    need!("admin: Java's commands", crate::support::java::installed(Kind::Java396));
+    let (java, java_port) = start(Kind::Java396, Spec::new()).unwrap();
     let (ox, ox_port) = start(Kind::Oxkeeper, Spec::new()).expect("Oxkeeper");
     let _sessions = [populate(&java.address()), populate(&ox.address())];
     let mut found = Vec::new();

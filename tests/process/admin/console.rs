@@ -14,6 +14,7 @@ use crate::admin::http::{get, request, start};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::pki::require_tool;
+use crate::support::skip::Missing;
 use crate::support::{Kind, Server, Spec, process};
 
 /// Timeout for a run of the browser and for other waits.
@@ -28,7 +29,7 @@ impl Browser {
     /// # Errors
     ///
     /// Fails if Chromium is not installed.
-    pub fn new() -> Result<Browser, String> {
+    pub fn new() -> Result<Browser, Missing> {
         require_tool("chromium").map(|()| Browser(Dir::new("chromium")))
     }
 

@@ -9,6 +9,7 @@ use crate::admin::http::{get, request, start, with_admin};
 use crate::need;
 use crate::support::kdc::Realm;
 use crate::support::pki::{Pki, require_tool};
+use crate::support::skip::Missing;
 use crate::support::{Kind, Server, Spec, ports, process};
 
 /// Timeout for curl and other child processes.
@@ -24,12 +25,12 @@ fn curl(args: &[&str], env: &[(String, String)]) -> Result<(u16, String), String
     Ok((status.parse().unwrap_or(0), body.to_owned()))
 }
 
-fn curl_supports(feature: &str) -> Result<(), String> {
+fn curl_supports(feature: &str) -> Result<(), Missing> {
     require_tool("curl")?;
     let mut command = Command::new("curl");
     command.arg("--version");
-    let (_, printed) = process::run(command, None, TIMEOUT)?;
-    if printed.contains(feature) { Ok(()) } else { Err(format!("curl has no {feature}")) }
+    let (_, printed) = process::run(command, None, TIMEOUT).unwrap();
+    if printed.contains(feature) { Ok(()) } else { Err(Missing::new(format!("curl has no {feature}"))) }
 }
 
 #[test]

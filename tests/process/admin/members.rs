@@ -53,7 +53,8 @@ pub fn ports_by_state(ports: &[u16]) -> Vec<(String, u16)> {
 
 #[test]
 fn leader_follower_and_observer_answer_with_javas_fields() {
-    let (java, java_ports) = need!("admin: Java's members", start_ensemble(Kind::Java396));
+    need!("admin: Java's members", crate::support::java::installed(Kind::Java396));
+    let (java, java_ports) = start_ensemble(Kind::Java396).unwrap();
     let (ox, ox_ports) = start_ensemble(Kind::Oxkeeper).expect("Oxkeeper");
     let _sessions: Vec<_> = [&java, &ox]
         .iter()

@@ -54,7 +54,8 @@ fn the_super_digest_is_that_of_the_password() {
 
 #[test]
 fn a_snapshot_has_javas_headers_and_restores_on_either_kind() {
-    let (java, java_port) = need!("admin: Java's snapshot", start(Kind::Java396, spec()));
+    need!("admin: Java's snapshot", crate::support::java::installed(Kind::Java396));
+    let (java, java_port) = start(Kind::Java396, spec()).unwrap();
     let (mut ox, ox_port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
     for server in [&java, &ox] {
         let session = session(server);

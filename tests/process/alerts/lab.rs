@@ -7,10 +7,11 @@ use crate::metrics::{PROVIDER, get};
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::raw_client::Wire;
+use crate::support::skip::Missing;
 use crate::support::{Kind, ox, ports, process};
 
 /// The phases of a case, or what the machine lacks to run it.
-pub type Recording = Result<Vec<Phase>, String>;
+pub type Recording = Result<Vec<Phase>, Missing>;
 
 /// Keeps a busy test machine from causing alerts. A case can override each line.
 const CALM: [&str; 4] =
@@ -26,7 +27,7 @@ pub struct Lab {
 }
 
 /// Prepares members without starting them. A single member runs as a standalone server.
-pub fn group(members: usize, security: Security, lines: &[&str]) -> Result<Group, String> {
+pub fn group(members: usize, security: Security, lines: &[&str]) -> Result<Group, Missing> {
     let lines = lines.iter().map(|line| (*line).to_owned()).collect();
     Group::new(&Plan { lines, security, ..Plan::of(&vec![Kind::Oxkeeper; members]) })
 }

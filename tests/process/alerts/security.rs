@@ -14,6 +14,7 @@ use crate::support::ensemble::site::{REALM, USER};
 use crate::support::kdc::shift_clock;
 use crate::support::pki::{Authority, Pki};
 use crate::support::secrets::{install, make_private};
+use crate::support::skip::Missing;
 use crate::support::{Spec, ox};
 
 const EXPIRY: &str = "oxkeeper_certificate_expiry_seconds";
@@ -28,13 +29,13 @@ fn renew(pki: &Pki, file: &str, lifetime: Duration) {
 }
 
 /// Starts three members that use Kerberos and TLS.
-pub fn secure_ensemble() -> Result<Lab, String> {
+pub fn secure_ensemble() -> Result<Lab, Missing> {
     let group = group(3, Security::FULL, &[])?;
     make_private(&group.site.pki().unwrap().path("localhost.pem"));
     Ok(Lab::start(group))
 }
 
-fn kerberos_server() -> Result<Lab, String> {
+fn kerberos_server() -> Result<Lab, Missing> {
     Ok(Lab::start(group(1, Security { clients: true, ..Security::PLAIN }, &[])?))
 }
 

@@ -6,6 +6,7 @@ use super::SETTLE;
 use crate::need;
 use crate::support::ensemble::network::Network;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::skip::Missing;
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, java};
 
@@ -69,8 +70,8 @@ fn election_listeners(group: &mut Group, id: u64) -> [usize; 2] {
     })
 }
 
-fn has_ipv6() -> Outcome {
-    Network::new(1)?.add_ipv6(1).map(drop)
+fn has_ipv6() -> Result<(), Missing> {
+    Network::new(1)?.add_ipv6(1).map(drop).map_err(Missing::new)
 }
 
 fn run(scenario: impl FnOnce() -> Outcome) {

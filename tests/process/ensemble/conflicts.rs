@@ -8,6 +8,7 @@ use oxkeeper_core::types::{Acl, CreateMode};
 use super::second_site::wait_until;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::java;
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, ox, process, wait};
 
@@ -227,8 +228,8 @@ fn a_stray_zookeeper_member_does_not_replace_the_trees_that_mismatch_it() {
     let _turn = run_beside_others();
     let mut plan = Plan::of(&[Kind::Oxkeeper, Kind::Oxkeeper, Kind::Java396]);
     plan.lines = ["preAllocSize=64", "tickTime=1000", "initLimit=5"].map(str::to_owned).to_vec();
-    let mut group =
-        crate::need!("ensemble: a stray ZooKeeper member", Group::start_led_by(&plan, Kind::Oxkeeper));
+    crate::need!("ensemble: a stray ZooKeeper member", java::installed(Kind::Java396));
+    let mut group = Group::start_led_by(&plan, Kind::Oxkeeper).unwrap();
     create(&mut group, STRAY, "/shared", 1);
     run_standalone(&mut group);
     // The first member can elect only the stray one.

@@ -21,12 +21,14 @@ use crate::support::ensemble::load::{LoadDriver, LoadSpec};
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::skip::Missing;
 use crate::support::turns::run_beside_others;
 use crate::support::{Kind, skip};
 
-fn previous_binary() -> Result<PathBuf, String> {
+fn previous_binary() -> Result<PathBuf, Missing> {
     let path = std::env::var_os("OXKEEPER_PREVIOUS_BINARY").filter(|path| !path.is_empty());
-    path.map(PathBuf::from).ok_or_else(|| "make upgrade builds the previous release and runs it".to_owned())
+    path.map(PathBuf::from)
+        .ok_or_else(|| Missing::new("make upgrade builds the previous release and runs it"))
 }
 
 /// Starts all members with `binary`, or with the binary under test if it is `None`.

@@ -13,6 +13,7 @@ use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan};
+use crate::support::java;
 use crate::support::pki::Authority;
 use crate::support::raw_client::Wire;
 use crate::support::server::Server;
@@ -154,7 +155,8 @@ fn roles_acls_and_policies_restrict_the_history() {
 #[test]
 fn a_released_lock_is_found_in_zookeepers_old_format_after_its_creation_was_purged() {
     let spec = Spec::new().flag("-Dzookeeper.closeSessionTxn.enabled=false").flag("-Dzookeeper.snapCount=20");
-    let server = need!("history: ZooKeeper's files", Server::start(Kind::Java396, &spec));
+    need!("history: ZooKeeper's files", java::installed(Kind::Java396));
+    let server = Server::start(Kind::Java396, &spec).unwrap();
     let mut wire = holder(server.port(), "/lock", 30_000);
     for n in 0..100 {
         assert_eq!(wire.create(&format!("/other{n}"), b"", 0).expect("a reply"), 0);

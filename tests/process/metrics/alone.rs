@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{PROVIDER, ask, families, get, raw, value};
 use crate::need;
+use crate::support::java;
 use crate::support::raw_client::Wire;
 use crate::support::{Kind, Server, Spec, ports};
 
@@ -27,7 +28,8 @@ fn series(text: &str) -> BTreeSet<String> {
 
 #[test]
 fn a_java_server_exposes_the_same_series_live() {
-    let java = need!("metrics beside Java's", start(Kind::Java396, &[]));
+    need!("metrics beside Java's", java::installed(Kind::Java396));
+    let java = start(Kind::Java396, &[]).unwrap();
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     let theirs = get(java.1, "/metrics").expect("Java's");
     let mine = get(ours.1, "/metrics").expect("ours");
@@ -49,7 +51,8 @@ fn a_java_server_exposes_the_same_series_live() {
 
 #[test]
 fn status_codes_match_the_java_servlet() {
-    let java = need!("refusals of Java's metrics listener", start(Kind::Java396, &[]));
+    need!("refusals of Java's metrics listener", java::installed(Kind::Java396));
+    let java = start(Kind::Java396, &[]).unwrap();
     let ours = start(Kind::Oxkeeper, &[]).expect("it starts");
     for (method, target) in [
         ("GET", "/metrics"),

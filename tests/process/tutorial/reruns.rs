@@ -3,6 +3,7 @@
 use super::site::{ADMIN, Site};
 use super::{THREE, certificates, install, manual, wait_for_mode};
 use crate::need;
+use crate::support::skip::Missing;
 
 const INSTALL: &str = "sh zk1.example.com/install.sh";
 const UNCHANGED: &str = "Nothing changed.\n";
@@ -126,7 +127,7 @@ fn an_ensemble_that_the_previous_release_set_up_is_maintained() {
     let part = "a setup directory of the previous release";
     let previous = need!(
         part,
-        std::env::var("OXKEEPER_PREVIOUS_BINARY").map_err(|_| "`make upgrade` runs it".to_owned())
+        std::env::var("OXKEEPER_PREVIOUS_BINARY").map_err(|_| Missing::new("`make upgrade` runs it"))
     );
     let previous = std::fs::canonicalize(previous).unwrap().display().to_string();
     let mut site = need!(part, Site::start(&THREE));

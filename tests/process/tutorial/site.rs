@@ -15,6 +15,7 @@ use super::manual;
 use crate::support::dirs::Dir;
 use crate::support::ensemble::network::Network;
 use crate::support::process::{self, Process};
+use crate::support::skip::Missing;
 use crate::support::{cache, ox};
 
 pub const ADMIN: &str = "admin";
@@ -76,7 +77,7 @@ pub struct Site {
 
 impl Site {
     /// Returns an error if this machine lacks the programs or the permissions.
-    pub fn start(members: &[&'static str]) -> Result<Site, String> {
+    pub fn start(members: &[&'static str]) -> Result<Site, Missing> {
         let jars = cache::jars("hadoop-3.4.1")?;
         let dir = Dir::new("tutorial");
         let mut probe = Command::new("unshare");
@@ -86,10 +87,9 @@ impl Site {
              mkdir probe; mount -t tmpfs tmpfs probe; cd probe; mkdir upper work
              mount -t overlay overlay -o lowerdir=/var/backups,upperdir=upper,workdir=work /var/backups",
         );
-        let (status, output) = process::run(probe, None, LIMIT)?;
-        if !status.success() {
-            return Err(format!("needs a KDC, a JDK, namespaces and overlay mounts: {output}"));
-        }
+        process::probe(probe).map_err(|why| {
+            Missing::new(format!("needs a KDC, a JDK, namespaces and overlay mounts: {why}"))
+        })?;
         let names = [&[ADMIN, NAMENODE], members].concat();
         let network = Network::new(names.len())?;
         let class_path =

@@ -15,10 +15,11 @@ mod users;
 use crate::support::Kind;
 use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::skip::Missing;
 use crate::support::wait::eventually;
 
 /// Configures an ensemble of two members without starting it.
-fn two_members(security: Security) -> Result<Group, String> {
+fn two_members(security: Security) -> Result<Group, Missing> {
     Group::new(&Plan::of(&[Kind::Oxkeeper; 2]).secured(security))
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::doctor::report::{DoctorReport, doctor};
 use crate::need;
 use crate::support::kdc::Realm;
+use crate::support::skip::Missing;
 
 const SUN: &str = "com.sun.security.auth.module.Krb5LoginModule required";
 
@@ -14,9 +15,9 @@ struct Files {
 }
 
 impl Files {
-    fn new() -> Result<Files, String> {
+    fn new() -> Result<Files, Missing> {
         let realm = Realm::start("ZK.TEST")?;
-        let keytab = realm.keytab(&["alice", "zookeeper/localhost", "zookeeper"])?;
+        let keytab = realm.keytab(&["alice", "zookeeper/localhost", "zookeeper"]).unwrap();
         Ok(Files { realm, keytab })
     }
 

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use crate::doctor::report::doctor;
 use crate::need;
 use crate::support::kdc::Realm;
+use crate::support::pki::require_tool;
 use crate::support::process::{self, Process};
 
 /// Writes a modified copy of the realm's `krb5.conf` and returns its path.
@@ -133,7 +134,8 @@ fn clocks_that_differ() {
     let mut realm = need!("doctor: clock", Realm::start("ZK.TEST"));
     let env = realm.env();
     doctor(&env, &["kerberos"]).assert_no_finding("KRB_SKEW").assert_healthy();
-    let _kdc = need!("doctor: clock", shifted_kdc(&mut realm));
+    need!("doctor: clock", require_tool("cc"));
+    let _kdc = shifted_kdc(&mut realm).unwrap();
     let diagnosis = doctor(&env, &["kerberos"]);
     diagnosis.assert_finding("2", "KRB_SKEW", "chronyc");
     let near = (405..=415).any(|s| diagnosis.text().contains(&format!("{s} s behind the KDC")));

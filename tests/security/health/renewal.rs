@@ -5,6 +5,7 @@ use std::fs;
 use super::run;
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::site::available;
 use crate::support::ensemble::{Group, Plan, Security};
 use crate::support::pki::Authority;
 use crate::support::wait::eventually;
@@ -17,8 +18,8 @@ fn path_after<'a>(text: &'a str, prefix: &str) -> &'a str {
 
 #[test]
 fn members_elect_a_leader_with_their_old_credentials_after_a_bad_renewal() {
-    let mut group =
-        need!("a bad renewal", Group::start(&Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL)));
+    need!("a bad renewal", available());
+    let mut group = Group::start(&Plan::of(&[Kind::Oxkeeper; 3]).secured(Security::FULL)).unwrap();
     let leader = group.leader(SETTLE).expect("a leader");
     let untrusted = Authority::new("another authority").issue("member", 2, |_| ());
     for member in &group.members {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::support::active_directory::ActiveDirectory;
 use crate::support::kdc::Realm;
 use crate::support::server::{Kind, Server, Spec};
+use crate::support::skip::Missing;
 
 /// The server's principal, without the realm.
 pub const SERVICE: &str = "zookeeper/localhost";
@@ -26,10 +27,10 @@ impl Site {
     ///
     /// # Errors
     /// Returns the reason if a realm cannot be set up on this machine.
-    pub fn new(realm: &str, clients: &[&str]) -> Result<Site, String> {
+    pub fn new(realm: &str, clients: &[&str]) -> Result<Site, Missing> {
         let realm = Realm::start(realm)?;
         let principals: Vec<&str> = [SERVICE].into_iter().chain(clients.iter().copied()).collect();
-        let keytab = realm.keytab(&principals)?;
+        let keytab = realm.keytab(&principals).unwrap();
         Ok(Site { realm, _trusted: Vec::new(), keytab })
     }
 
@@ -38,11 +39,11 @@ impl Site {
     ///
     /// # Errors
     /// Returns the reason if the realms cannot be set up on this machine.
-    pub fn active_directory(clients: &[&str]) -> Result<Site, String> {
+    pub fn active_directory(clients: &[&str]) -> Result<Site, Missing> {
         let ActiveDirectory { corp, users, keytab } = ActiveDirectory::start()?;
         for realm in [&corp, &users] {
-            realm.principals(clients)?;
-            clients.iter().try_for_each(|client| realm.export(client, &keytab))?;
+            realm.principals(clients).unwrap();
+            clients.iter().try_for_each(|client| realm.export(client, &keytab)).unwrap();
         }
         Ok(Site { realm: corp, _trusted: vec![users], keytab })
     }

@@ -3,6 +3,8 @@
 
 use crate::need;
 use crate::support;
+use crate::support::pki::require_tool;
+use crate::support::skip::Missing;
 
 mod caches;
 mod child;
@@ -41,17 +43,19 @@ struct Case {
 }
 
 impl Ensemble {
-    fn new() -> Result<Ensemble, String> {
+    fn new() -> Result<Ensemble, Missing> {
+        require_tool("javac")?;
         let classpath = java::classpath(Kind::Java396)?;
         let realm = Realm::start("ZK.TEST")?;
-        let keytab =
-            realm.keytab(&["zkquorum/localhost", "zkquorum/elsewhere", "HTTP/localhost", "zkquorum"])?;
+        let keytab = realm
+            .keytab(&["zkquorum/localhost", "zkquorum/elsewhere", "HTTP/localhost", "zkquorum"])
+            .unwrap();
         let home = Dir::new("quorum-login");
         let source =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/security/outgoing_login/QuorumLogin.java");
         let mut javac = Command::new("javac");
         javac.args(["-nowarn", "-cp", &classpath, "-d"]).arg(home.path()).arg(source);
-        match process::run(javac, None, LIMIT)? {
+        match process::run(javac, None, LIMIT).unwrap() {
             (status, _) if status.success() => {}
             (_, output) => panic!("QuorumLogin.java does not compile:\n{output}"),
         }

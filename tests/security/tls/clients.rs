@@ -55,7 +55,7 @@ fn stores_with_old_encryption_are_read() {
     let pki = Pki::new();
     let export =
         ["pkcs12", "-export", "-legacy", "-in", "server.pem", "-inkey", "server.pem", "-out", "old.p12"];
-    need!("TLS: old PKCS#12", pki.tool("openssl", &[&export[..], &["-passout", "pass:changeit"]].concat()));
+    pki.tool("openssl", &[&export[..], &["-passout", "pass:changeit"]].concat()).unwrap();
     let (spec, port) = pki.spec("old.p12", "ca.pem");
     let _server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");
     pki.connect("client.pem", port).expect("a session");

@@ -16,6 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::need;
 use crate::support::pki::{PASSWORD, Pki, require_tool};
 use crate::support::process::{self, Process};
+use crate::support::skip::Missing;
 use crate::support::wait::eventually;
 use crate::support::{Kind, java, ports};
 
@@ -44,12 +45,12 @@ fn quorum(settings: &Settings) -> QuorumTls {
 }
 
 /// Returns a command that runs ZooKeeper's side of a connection between servers.
-fn peer(pki: &Pki, args: &[&str]) -> Result<Command, String> {
+fn peer(pki: &Pki, args: &[&str]) -> Result<Command, Missing> {
     peer_with(pki, ["client.pem", "ca.pem"], args)
 }
 
 /// Like [`peer`], but with the given key store and trust store.
-fn peer_with(pki: &Pki, stores: [&str; 2], args: &[&str]) -> Result<Command, String> {
+fn peer_with(pki: &Pki, stores: [&str; 2], args: &[&str]) -> Result<Command, Missing> {
     let mut command = java::java(Kind::Java396)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/security/tls/QuorumPeerTls.java");
     for (key, file) in ["keyStore", "trustStore"].iter().zip(stores) {

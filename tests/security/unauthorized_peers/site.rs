@@ -16,6 +16,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::ports;
+use crate::support::skip::Missing;
 use crate::unauthorized_peers::child::TASK;
 
 /// Number of events that the first, valid authentication of the replay case causes in the core. It is zero
@@ -55,13 +56,13 @@ impl Site {
     ///
     /// # Errors
     /// Fails if the Kerberos tools are missing on this machine.
-    pub fn new() -> Result<Site, String> {
+    pub fn new() -> Result<Site, Missing> {
         let mut realm = Realm::start("ZK.TEST")?;
         let mut other = Realm::start("OTHER.TEST")?;
         let own =
             ["zkquorum/localhost", "zkquorum/127.0.0.1", "zkquorum/elsewhere", "HTTP/localhost", "alice"];
-        let keytabs = [realm.keytab(&own)?, other.keytab(&["zkquorum/localhost"])?];
-        realm.trust(&mut other)?;
+        let keytabs = [realm.keytab(&own).unwrap(), other.keytab(&["zkquorum/localhost"]).unwrap()];
+        realm.trust(&mut other).unwrap();
         let dir = Dir::new("intruders");
         let ((ca, ca_pem), (foreign, _)) = (authority("ours"), authority("theirs"));
         dir.write("ca.pem", &ca_pem);

@@ -9,6 +9,7 @@ use crate::data_files::files::summary;
 use crate::need;
 use crate::support::dirs::{Dir, copy_into};
 use crate::support::rng::Rng;
+use crate::support::skip::Missing;
 use crate::support::{Kind, java, process, size};
 use directory::{Directory, Log, open, znode};
 use oxkeeper::os::disk::RealDisk;
@@ -237,11 +238,11 @@ fn damage_stops_a_server_only_if_it_may_hide_a_transaction() {
 }
 
 /// Returns the last zxid and the number of the root's children that ZooKeeper loads from each directory.
-fn load_with_zookeeper(directories: &[PathBuf]) -> Result<Vec<Option<(Zxid, usize)>>, String> {
+fn load_with_zookeeper(directories: &[PathBuf]) -> Result<Vec<Option<(Zxid, usize)>>, Missing> {
     let mut command = java::java(Kind::Java396)?;
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/storage/damage/Restore.java");
     command.arg("-Doxkeeper.log=OFF").arg(source).args(directories);
-    let (status, said) = process::run(command, None, Duration::from_secs(600))?;
+    let (status, said) = process::run(command, None, Duration::from_secs(600)).unwrap();
     let outcomes: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("outcome ")).collect();
     assert!(status.success() && outcomes.len() == directories.len(), "{said}");
     let parse = |(last, children): (&str, &str)| (Zxid(last.parse().unwrap()), children.parse().unwrap());

@@ -7,7 +7,9 @@
 use crate::data_files::files::state_of;
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::java;
 use crate::support::server::{Kind, Spec};
+use crate::support::skip;
 use crate::support::{Server, fourlw, ox, process};
 use oxkeeper::client::{Blocking, ClientConfig, MultiOperation};
 use oxkeeper_cli::ensemble::walking::{Walk, WalkOptions};
@@ -171,7 +173,8 @@ fn check_serves(kind: Kind, restored: &Path, seen: &TreeListing) -> Result<(), S
 
 /// Runs the full backup and restore scenario for one kind of server.
 fn check_backup_and_restore(kind: Kind, part: &str) {
-    let story = need!(part, back_up_under_load(kind));
+    need!(part, java::installed(kind));
+    let story = back_up_under_load(kind).unwrap();
     let backup = story.home.path().join("backup");
     let said = run_ok(&["backup", "verify", path_str(&backup)]);
     assert!(said.contains("the archive is intact"), "{said}");
@@ -195,8 +198,11 @@ fn check_backup_and_restore(kind: Kind, part: &str) {
         if point.at.starts_with("0x") {
             assert_eq!(state.last.to_string(), point.at);
         }
-        let started = if i == 1 { Kind::Java396 } else { Kind::Oxkeeper };
-        need!("Java on a restored directory", check_serves(started, &restored, &point.seen));
+        let java = java::installed(Kind::Java396);
+        let is_for_java =
+            i == 1 && java.inspect_err(|why| skip::not_run("Java on a restored directory", why)).is_ok();
+        let started = if is_for_java { Kind::Java396 } else { Kind::Oxkeeper };
+        check_serves(started, &restored, &point.seen).unwrap();
     }
     let restored = story.home.path().join("from-tar");
     run_ok(&["restore", "--from", path_str(&story.tar), "--data-dir", path_str(&restored)]);

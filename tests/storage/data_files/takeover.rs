@@ -82,7 +82,8 @@ fn a_directory_passes_back_and_forth_between_zookeeper_and_oxkeeper() {
     let first = "create /a one\ncreate /a/b two\ncreate -s /a/q- x\ncreate -e /a/e gone\ncreate -c /c\n\
                  create /c/child x\ncreate -t 3600000 /ttl x\nset /a three\nsetAcl /a/b world:anyone:r\n\
                  addauth digest u:p\ncreate /mine m auth::cdrwa\ndelete /a/b\nsetquota -n 100 /a";
-    let by_java = need!(part, serve_once(Kind::Java396, &data, first));
+    need!(part, java::installed(Kind::Java396));
+    let by_java = serve_once(Kind::Java396, &data, first).unwrap();
     assert!(by_java.nodes.contains_key("/ttl") && !by_java.nodes.contains_key("/a/e"));
     assert_eq!(serve_once(Kind::Oxkeeper, &data, "").unwrap(), by_java, "taken over unchanged");
     let second = "create /ox here\nset /a four\ncreate -s /a/q- y\ncreate -e /ox/e gone\ncreate -c /oc\n\
@@ -107,7 +108,8 @@ fn sessions_and_ephemerals_survive_a_change_of_server() {
     let part = "sessions between Java 3.9.6 and Oxkeeper";
     let home = Dir::new("sessions");
     let data = home.path().join("data");
-    let mut server = need!(part, Server::start(Kind::Java396, &spec(&data)));
+    need!(part, java::installed(Kind::Java396));
+    let mut server = Server::start(Kind::Java396, &spec(&data)).unwrap();
     let mut child = java::zkcli(Kind::Java396, &server.address())
         .unwrap()
         .stdin(Stdio::piped())
@@ -137,8 +139,9 @@ fn a_directory_of_3_4_is_taken_over() {
     let part = "data directory of Java 3.4.14";
     let home = Dir::new("old");
     let data = home.path().join("data");
+    need!(part, java::installed(Kind::Java3414));
     let old = Server::start(Kind::Java3414, &Spec::new().data_dir(&data).flag("-Dzookeeper.snapCount=4"));
-    let mut server = need!(part, old);
+    let mut server = old.unwrap();
     zkcli(
         &server,
         "create /a one\ncreate /a/b two\ncreate -s /a/q- x\nset /a three\ndelete /a/b\ncreate /z z\nset /z y",
@@ -175,7 +178,8 @@ fn zookeeper_reads_our_compressed_snapshots() {
         writer.chunk(&nodes).unwrap();
         let digest = ZxidDigest { zxid: left.last, version: 2, digest: left.digest };
         writer.finish(Some(digest), Some(left.last)).unwrap();
-        let mut server = need!(part, Server::start(Kind::Java396, &spec(&data)));
+        need!(part, java::installed(Kind::Java396));
+        let mut server = Server::start(Kind::Java396, &spec(&data)).unwrap();
         server.stop();
         let plain = format!("snapshot.{:x}", left.last.0);
         let disk = copy(&snap, |n| n == plain);

@@ -19,9 +19,7 @@ use oxkeeper_core::disk_worker;
 use oxkeeper_core::storage::{Dirs, StorageRules};
 use oxkeeper_core::tree::TreeConfig;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::Path;
-use std::process::Command;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
 use workload::{OperationSet, Session};
@@ -107,29 +105,16 @@ fn take_turn(
     carried
 }
 
-/// Fails if `kind` is a Java server and this machine lacks its jars or a Java runtime.
-fn check_installed(kind: Kind) -> Result<(), String> {
-    if kind == Kind::Oxkeeper {
-        return Ok(());
-    }
-    support::java::classpath(kind)?;
-    match Command::new("java").arg("-version").output() {
-        Err(e) if e.kind() == ErrorKind::NotFound => Err("java is not installed".to_owned()),
-        // Any other problem with the runtime fails the test when the server is started.
-        _ => Ok(()),
-    }
-}
-
 fn take_turns(first: Kind, kinds: &[Kind], stage: OperationSet) {
     let dir = support::dirs::Dir::new("takeover");
     let data = dir.path().join("data");
     std::fs::create_dir_all(&data).expect("a directory");
-    need!(&format!("takeover from {first:?}"), check_installed(first));
+    need!(&format!("takeover from {first:?}"), support::java::installed(first));
     let mut carried = take_turn(first, &data, None, 1, stage);
     for (i, kind) in kinds.iter().enumerate() {
         let (digest, sessions) = replay(&data);
         println!("{i}: to {kind:?}: digest {digest:#x}, {sessions} sessions, {} znodes", carried.view.len());
-        need!(&format!("takeover by {kind:?}"), check_installed(*kind));
+        need!(&format!("takeover by {kind:?}"), support::java::installed(*kind));
         carried = take_turn(*kind, &data, Some(carried), 2 + i as u64, stage);
     }
     replay(&data);

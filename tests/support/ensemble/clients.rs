@@ -25,13 +25,11 @@ use super::site::{REALM, Site, USER};
 const TASK: &str = "OXKEEPER_LOAD";
 const KEYTAB: &str = "OXKEEPER_LOAD_KEYTAB";
 
-/// Returns a command that runs this test binary as the load generator.
+/// Returns a command that runs this test program as the load generator. The program must call
+/// [`load_generator!`](crate::load_generator).
 pub fn command(args: &[String]) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this binary"));
-    let name = concat!(module_path!(), "::does_its_load");
-    // Test names do not include the crate name.
-    let test = name.split_once("::").map_or(name, |(_, test)| test);
-    command.args(["--exact", test, "--nocapture"]).env(TASK, args.join("\t"));
+    command.args(["--exact", "load_generator", "--nocapture"]).env(TASK, args.join("\t"));
     command
 }
 
@@ -40,10 +38,20 @@ pub fn login_env(site: &Site) -> Vec<(String, String)> {
     site.client_keytab().map(|path| (KEYTAB.to_owned(), path.display().to_string())).into_iter().collect()
 }
 
-/// The entry point of the load generator. When it runs as an ordinary test, no task is set and it does
-/// nothing.
-#[test]
-fn does_its_load() {
+/// Declares the entry point of the child process. A test program that uses
+/// [`LoadDriver::Rust`](crate::ensemble::load::LoadDriver::Rust) calls this in its root module.
+#[macro_export]
+macro_rules! load_generator {
+    () => {
+        #[test]
+        fn load_generator() {
+            $crate::ensemble::clients::generate_load();
+        }
+    };
+}
+
+/// Runs the task that [`command`] has put into the environment. Outside a child process, there is none.
+pub fn generate_load() {
     let task = std::env::var(TASK).unwrap_or_default();
     let words: Vec<&str> = task.split('\t').collect();
     let [name, servers, clients, pause, session, file, create] = words.as_slice() else {

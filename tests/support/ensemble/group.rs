@@ -14,9 +14,10 @@ use super::member::{Member, Mode};
 use super::network::Network;
 use super::site::{Security, Site};
 use super::state::{self, State};
-use crate::support::Kind;
-use crate::support::dirs::Dir;
-use crate::support::wait::eventually;
+use crate::Kind;
+use crate::dirs::Dir;
+use crate::skip::Missing;
+use crate::wait::eventually;
 
 /// How long to wait for an ensemble to have a serving leader. Java servers on a busy machine can be slow.
 pub const SETTLE: Duration = Duration::from_secs(90);
@@ -80,7 +81,7 @@ impl Group {
     ///
     /// # Errors
     /// Fails if the machine lacks something that the plan needs.
-    pub fn new(plan: &Plan) -> Result<Group, String> {
+    pub fn new(plan: &Plan) -> Result<Group, Missing> {
         let count = plan.voters.len() + plan.observers.len();
         let mut network = plan.in_namespaces.then(|| Network::new(count)).transpose()?;
         let mut namespaces = network.as_mut().map(Network::take).unwrap_or_default().into_iter();

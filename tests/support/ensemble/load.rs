@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 
 use super::history::History;
 use super::site::Site;
-use crate::support::process::Process;
-use crate::support::{Kind, cache, java};
+use crate::process::Process;
+use crate::{Kind, cache, java};
 
 /// The client library that generates the load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -163,7 +163,7 @@ pub fn stop_file(history: &Path) -> PathBuf {
 }
 
 fn source(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/support/ensemble").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("ensemble").join(name)
 }
 
 fn java_command(site: &Site, args: &[String]) -> Result<Command, String> {

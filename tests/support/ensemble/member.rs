@@ -13,10 +13,10 @@ use rustix::process::Signal;
 
 use super::network::Namespace;
 use super::site::Site;
-use crate::support::dirs::Dir;
-use crate::support::launcher::{Launcher, NotServing, Purpose};
-use crate::support::verdict::Verdict;
-use crate::support::{Kind, Spec, fourlw, java, ox, ports};
+use crate::dirs::Dir;
+use crate::launcher::{Launcher, NotServing, Purpose};
+use crate::verdict::Verdict;
+use crate::{Kind, Spec, fourlw, java, ox, ports};
 
 /// Timeout for a four-letter word.
 const FOURLW_TIMEOUT: Duration = Duration::from_secs(2);

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use crate::skip::Missing;
+
 /// A member's network namespace and its link to the bridge.
 #[derive(Clone, Debug)]
 pub struct Namespace {
@@ -43,7 +45,11 @@ impl Network {
     ///
     /// # Errors
     /// Fails if the machine does not allow creating them.
-    pub fn new(count: usize) -> Result<Network, String> {
+    pub fn new(count: usize) -> Result<Network, Missing> {
+        Network::create(count).map_err(Missing::new)
+    }
+
+    fn create(count: usize) -> Result<Network, String> {
         let n = NEXT.fetch_add(1, Ordering::Relaxed);
         let tag = format!("{:x}{n:x}", std::process::id());
         // 198.18.0.0/15 is reserved for network testing, so it does not conflict with real networks.

@@ -10,9 +10,10 @@ use std::path::PathBuf;
 
 use rcgen::SanType;
 
-use crate::support::dirs::Dir;
-use crate::support::kdc::Realm;
-use crate::support::pki::Pki;
+use crate::dirs::Dir;
+use crate::kdc::Realm;
+use crate::pki::Pki;
+use crate::skip::Missing;
 
 /// How servers authenticate to each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,7 +73,7 @@ impl Site {
     ///
     /// # Errors
     /// Fails if Kerberos is required but not installed.
-    pub fn new(security: Security, hosts: &[String]) -> Result<Site, String> {
+    pub fn new(security: Security, hosts: &[String]) -> Result<Site, Missing> {
         Site::with_kdc_at(Ipv4Addr::LOCALHOST, security, hosts)
     }
 
@@ -80,16 +81,16 @@ impl Site {
     ///
     /// # Errors
     /// Fails like [`Site::new`].
-    pub fn with_kdc_at(address: Ipv4Addr, security: Security, hosts: &[String]) -> Result<Site, String> {
+    pub fn with_kdc_at(address: Ipv4Addr, security: Security, hosts: &[String]) -> Result<Site, Missing> {
         let realm = if security.needs_realm() { Some(Realm::start_at(REALM, address)?) } else { None };
-        let keytab = realm.as_ref().map(|r| r.keytab(&[USER])).transpose()?;
+        let keytab = realm.as_ref().map(|r| r.keytab(&[USER])).transpose().unwrap();
         let mut site = Site { security, realm, pki: None, keytab, dir: Dir::new("site") };
         site.pki = security.tls.then(Pki::new);
         let mut hosts = hosts.to_vec();
         hosts.sort();
         hosts.dedup();
         for host in hosts {
-            site.issue_keytab(&host)?;
+            site.issue_keytab(&host).unwrap();
             site.issue_certificate(&host);
             if site.has_jaas() {
                 site.dir.write(&format!("{host}.jaas"), &site.jaas(&host));
@@ -279,8 +280,8 @@ fn rand_serial() -> u32 {
 ///
 /// # Errors
 /// Returns the reason if it cannot.
-pub fn available() -> Result<(), String> {
-    static KNOWN: std::sync::OnceLock<Result<(), String>> = std::sync::OnceLock::new();
+pub fn available() -> Result<(), Missing> {
+    static KNOWN: std::sync::OnceLock<Result<(), Missing>> = std::sync::OnceLock::new();
     KNOWN.get_or_init(|| Realm::start(REALM).map(drop)).clone()
 }
 

@@ -15,7 +15,7 @@ use oxkeeper_core::txn::snapshot::decode_node;
 
 use super::check::{Faults, FinalZnode};
 use super::load::ROOT;
-use crate::support::dirs::copy_into;
+use crate::dirs::copy_into;
 
 /// A znode.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,6 +14,7 @@ mod trial;
 use crate::need;
 use crate::runner::{is_selected, try_all};
 use crate::support::ensemble::site::available;
+use crate::support::skip::Missing;
 use crate::support::{Kind, java, repository, skip};
 
 /// The problems that no row can produce, with the reason.
@@ -23,7 +24,7 @@ const WITHOUT_ROW: [(&str, &str); 3] = [
     ("lagging", "it lasts only while the load exceeds one member's processor, which no test can hold steady"),
 ];
 
-fn prerequisites() -> Result<(), String> {
+fn prerequisites() -> Result<(), Missing> {
     skip::root().and_then(|()| available()).and_then(|()| java::classpath(Kind::Java396).map(drop))
 }
 

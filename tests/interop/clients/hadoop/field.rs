@@ -13,6 +13,8 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::REALM;
 use crate::support::ensemble::{Group, Plan, Security};
+use crate::support::pki::require_tool;
+use crate::support::skip::Missing;
 use crate::support::wait::retry;
 use crate::support::{Kind, cache, ox, ports, process};
 
@@ -50,8 +52,9 @@ impl Tools {
     /// Finds the jars and compiles the test programs.
     ///
     /// # Errors
-    /// Fails if the jars are not in the cache or `javac` cannot be run.
-    pub fn prepare() -> Result<Tools, String> {
+    /// Fails if the jars are not in the cache or `javac` is not installed.
+    pub fn prepare() -> Result<Tools, Missing> {
+        require_tool("javac")?;
         let hadoop = cache::jars("hadoop-3.4.1")?;
         let hbase = cache::jars("hbase-2.5.11")?;
         let kafka = cache::jars("kafka-3.9.1")?;
@@ -68,7 +71,7 @@ impl Tools {
             ["Actor.java", "Zkfc.java", "Rm.java", "Base.java", "Latch.java", "Topic.java"]
                 .map(|name| sources.join(name)),
         );
-        match process::run(javac, None, LIMIT)? {
+        match process::run(javac, None, LIMIT).unwrap() {
             (status, _) if status.success() => Ok(tools),
             (_, output) => panic!("the programs do not compile:\n{output}"),
         }

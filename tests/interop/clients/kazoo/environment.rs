@@ -10,6 +10,7 @@ use std::process::Command;
 use crate::support::dirs::Dir;
 use crate::support::kdc::Realm;
 use crate::support::pki::Pki;
+use crate::support::skip::Missing;
 
 /// The realm that kazoo's GSSAPI tests use.
 const REALM: &str = "KAZOOTEST.ORG";
@@ -27,7 +28,7 @@ impl KazooEnvironment {
     ///
     /// # Errors
     /// Fails if the Kerberos tools are missing on this machine.
-    pub fn new(servers: u16) -> Result<KazooEnvironment, String> {
+    pub fn new(servers: u16) -> Result<KazooEnvironment, Missing> {
         let environment = KazooEnvironment {
             realm: Realm::start(REALM)?,
             dir: Dir::new("kazoo-place"),
@@ -39,8 +40,8 @@ impl KazooEnvironment {
             ("client.keytab", "client"),
             ("quorum.keytab", "zkquorum/localhost"),
         ] {
-            let keytab = environment.realm.keytab(&[principal])?;
-            std::fs::copy(keytab, environment.path(file)).map_err(|e| format!("{file}: {e}"))?;
+            let keytab = environment.realm.keytab(&[principal]).unwrap();
+            std::fs::copy(keytab, environment.path(file)).expect(file);
         }
         Ok(environment)
     }

@@ -49,7 +49,7 @@ impl FailoverRun {
         let mut plan = plan();
         plan.lines.push("rescue.socket={home}/rescue.sock".to_owned());
         plan.lines.extend(lines.iter().map(|line| (*line).to_owned()));
-        FailoverRun::launch(must(Group::new(&plan)))
+        FailoverRun::launch(Group::new(&plan).unwrap())
     }
 
     fn launch(mut group: Group) -> FailoverRun {

@@ -11,6 +11,7 @@ use crate::support::ensemble::group::SETTLE;
 use crate::support::ensemble::site::{REALM, USER};
 use crate::support::ensemble::{Security, Site};
 use crate::support::process::Process;
+use crate::support::skip::Missing;
 use crate::support::{ox, ports, repository, wait};
 
 pub const IDS: [usize; 3] = [1, 2, 3];
@@ -70,7 +71,7 @@ fn write_files(directory: &Path, files: &Files) {
 
 impl StagedSite {
     /// Starts all members without any stage. Fails if Kerberos is not installed.
-    pub fn start(origin: Origin) -> Result<StagedSite, String> {
+    pub fn start(origin: Origin) -> Result<StagedSite, Missing> {
         let credentials = Site::new(Security::FULL, &IDS.map(host))?;
         let [plain_port, tls_port] = [ports::free(), ports::free()];
         let mut config = format!(

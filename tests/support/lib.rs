@@ -1,17 +1,18 @@
 //! Helpers shared by all test binaries for finding, starting and stopping real servers, both ZooKeeper and
 //! Oxkeeper.
 //!
-//! Each test binary includes this module as `support`. A test case is written once against [`Server`] and can
-//! then run twice: against Java ZooKeeper as the reference, and against Oxkeeper.
+//! Each test program imports this crate as `support`, and calls [`test_program!`]. A test case is written once
+//! against [`Server`] and can then run twice: against Java ZooKeeper as the reference, and against
+//! Oxkeeper.
 //!
 //! Servers listen on free loopback ports and are stopped when their handle is dropped. If the machine lacks
 //! something that a test needs, the test records that with [`skip::not_run`], so that it is not mistaken for
 //! a pass.
-#![allow(dead_code, unused_imports, unreachable_pub)] // each test binary uses only some of these helpers
 
 pub mod active_directory;
 pub mod actor;
 pub mod cache;
+pub mod cargo;
 pub mod digest_md5;
 pub mod dirs;
 pub mod ensemble;
