@@ -95,9 +95,15 @@ compare_configs() { # compare_configs OLD NEW
     [[ $findings != *refusal* ]]
 }
 
+# A host whose version is empty lacks the package.
+has_package() { [ -n "$(< "$ROOT/version")" ]; }
+command() { if [ "$*" = '-v oxkeeper' ]; then has_package; else builtin command "$@"; fi; }
+
 oxkeeper() {
+    has_package || return 127
     case $* in
-        restore\ * | backup\ * | 'check --json '* | --version) command oxkeeper "$@" ;;
+        restore\ * | backup\ * | 'check --json '*) command oxkeeper "$@" ;;
+        --version) echo "oxkeeper $(cut -d- -f1 "$ROOT/version")" ;;
         'status --config '*) host_serves "$ROOT" && echo "Mode: $(< "$ROOT/role")" ;;
         'status --json '* | 'status --ensemble '*) ensemble_status ;;
         'status --safe-to-stop '*) two_others_serve ;;

@@ -151,6 +151,15 @@ class Lab(unittest.TestCase):
     def setup(self, *options):
         subprocess.run(["oxkeeper", "setup", "--out", self.directory, *options], capture_output=True, check=True)
 
+    def use_zookeeper(self):
+        for host in self.hosts.values():
+            host.write("usr/share/oxkeeper/systemd/zookeeper.conf", (REPOSITORY / "systemd/zookeeper.conf").read_text())
+            servers = [line for line in host.read("etc/oxkeeper/zoo.cfg").splitlines() if line.startswith("server.")]
+            host.write("etc/oxkeeper/zoo.cfg", "\n".join(servers))
+            for state in ("active", "enabled"):
+                host.remove(f"{state}/oxkeeper")
+                host.write(f"{state}/zookeeper")
+
     def play(self, name, check=False, on_step=lambda step: False, **options):
         """Returns whether the run has reported a change. It is killed as soon as `on_step` returns true."""
         self.said = ""

@@ -1,18 +1,12 @@
 """The playbook migrate."""
 
-from lab import REPOSITORY, Lab
+from lab import Lab
 
 
 class Migration(Lab):
     def setUp(self):
         super().setUp()
-        for host in self.hosts.values():
-            host.write("usr/share/oxkeeper/systemd/zookeeper.conf", (REPOSITORY / "systemd/zookeeper.conf").read_text())
-            servers = [line for line in host.read("etc/oxkeeper/zoo.cfg").splitlines() if line.startswith("server.")]
-            host.write("etc/oxkeeper/zoo.cfg", "\n".join(servers))
-            for state in ("active", "enabled"):
-                host.remove(f"{state}/oxkeeper")
-                host.write(f"{state}/zookeeper")
+        self.use_zookeeper()
 
     def running(self):
         return [path.name for path in sorted(self.path.glob("zk?/active/*"))]

@@ -44,6 +44,7 @@ refuse_unfinished_restore() {
 }
 
 claim() {
+    refuse_old_member
     refuse_unmanaged_server
     refuse_unfinished_restore
     mkdir -p "$CLAIMS" || exit 1

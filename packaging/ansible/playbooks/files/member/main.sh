@@ -47,6 +47,7 @@ reply_plan() {
 
 . "$folder/claim.sh"
 . "$folder/service.sh"
+. "$folder/releases.sh"
 . "$folder/package.sh"
 . "$folder/zookeeper.sh"
 . "$folder/unmanaged.sh"

@@ -1,0 +1,23 @@
+# shellcheck shell=bash
+# releases.sh: refuses the releases before 0.7.0, which can neither be managed by these scripts nor share an ensemble with this one.
+
+# refuse_old_release SUBJECT VERSION: accepts a version that is not known, so that a broken package can be replaced.
+refuse_old_release() {
+    [[ $2 =~ ^0\.[0-6]\. ]] || return 0
+    fail "$1 is Oxkeeper $2, but these playbooks need 0.7.0 or later, so $HOST was not changed." \
+        "Without an outage: go through 0.7.0 (commit a316d9d1), whose playbooks can upgrade and downgrade one member at a time." \
+        "With an outage: stop all members that run Oxkeeper, install the package by hand, and start them. See upgrading.md."
+}
+
+release_of() { "$1" --version 2> /dev/null | sed -n '1s/^oxkeeper //p'; } # release_of PROGRAM
+
+# The package may have been replaced since the server started, and a server without a quorum does not report its version.
+# So this asks the server's own program. Root must not run a file that the service could have written.
+running_release() {
+    { [ -O /dev/fd/3 ] && release_of /dev/fd/3; } 3< "/proc/$(unit_property oxkeeper MainPID)/exe"
+} 2> /dev/null
+
+refuse_old_member() {
+    ! systemctl is-active --quiet oxkeeper || refuse_old_release "The running server" "$(running_release)"
+    refuse_old_release "The installed package" "$(release_of oxkeeper)"
+}

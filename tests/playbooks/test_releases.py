@@ -1,0 +1,61 @@
+"""The refusal of releases before 0.7.0."""
+
+from lab import DOMAIN, Lab
+
+BOTH_WAYS = r"(?s:.*)through 0\.7\.0 \(commit a316d9d1\)(?s:.*)stop all members.*install the package by hand, and start"
+PLAYBOOKS = ("apply", "rotate", "upgrade", "migrate", "restore")
+
+
+class Releases(Lab):
+    def package(self, version):
+        (self.path / "oxkeeper.deb").write_text(version)
+        return str(self.path / "oxkeeper.deb")
+
+    def run_release(self, host, version):
+        """Gives the server a program that is no longer the installed one."""
+        host.write("replaced", f"#!/bin/sh\necho oxkeeper {version}")
+        (host.root / "replaced").chmod(0o755)
+        host.remove("proc/1/exe")
+        (host.root / "proc/1/exe").symlink_to(host.root / "replaced")
+
+    def refuses_untouched(self, subject, name, **options):
+        watched = ("zk?/etc", "zk?/my data", "zk?/logs")
+        before = (self.contents(*watched), self.each("version"))
+        self.refuses(subject + BOTH_WAYS, name, **options)
+        self.assertEqual((self.contents(*watched), self.each("version")), before)
+        self.assertEqual(self.events(), "")
+
+    def test_every_playbook_refuses_an_old_server_although_its_package_is_new(self):
+        self.run_release(self.zk3, "0.6.0")
+        for name in PLAYBOOKS:
+            self.refuses_untouched("zk3.*: The running server is Oxkeeper 0.6.0", name, rotate="ca", force=True)
+        self.refuses_untouched("running server", "upgrade", check=True)
+        self.refuses_untouched("running server", "upgrade", only="zk1" + DOMAIN, package=self.package("0.8.0-1"))
+
+    def test_an_old_package_is_not_started(self):
+        self.zk3.write("version", "0.2.0-1")
+        self.zk3.remove("active/oxkeeper")
+        for name in PLAYBOOKS:
+            self.refuses_untouched("zk3.*: The installed package is Oxkeeper 0.2.0", name, rotate="ca")
+
+    def test_an_old_package_is_not_installed(self):
+        package = self.package("0.6.0-20270104.9")
+        self.refuses_untouched("oxkeeper_package is Oxkeeper 0.6.0", "upgrade", package=package)
+        self.use_zookeeper()
+        self.refuses_untouched("oxkeeper_package is Oxkeeper 0.6.0", "migrate", package=package)
+
+    def test_members_go_from_0_7_0_to_later_releases_and_back(self):
+        for host in self.hosts.values():
+            host.write("version", "0.7.0-1")
+            self.run_release(host, "0.7.0")
+        for version in ("0.8.0-1", "0.10.0-1", "1.0.0-1", "0.7.0-1"):
+            self.play("upgrade", package=self.package(version))
+            self.assertEqual(self.each("version"), [version] * 3)
+        self.assertIn("downgrade: replace 1.0.0-1 with 0.7.0-1", self.said)
+
+    def test_zookeeper_and_a_host_without_the_package_are_accepted(self):
+        self.use_zookeeper()
+        self.zk3.write("version", "")
+        self.play("migrate", package=self.package("0.8.0-1"))
+        self.assertEqual(self.each("version"), ["0.8.0-1"] * 3)
+        self.assertTrue(all(host.has("active/oxkeeper") for host in self.hosts.values()))
