@@ -130,8 +130,7 @@ process:    ## test real servers with Kerberos and TLS: 50 leader kills, 20 part
 faults: $(if $(ARGS),,faults-disks) ## compare outages, sessions and locks with ZooKeeper and the previous release under faults (needs root; over an hour; resumes)
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
-	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \
-	env OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_OLDER_BINARY=$$older OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-missing} $(ARGS) \
+	env OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_FAULTS_RUN=$${OXKEEPER_FAULTS_RUN:-missing} $(ARGS) \
 	    $(PLAIN) --test faults -- --exact matrix::compare --nocapture
 
 # The part of `faults` with full and slow disks.
@@ -161,10 +160,12 @@ mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combi
 	@packaging/setup.sh all
 	OXKEEPER_FULL=1 $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
 
-upgrade:    ## build the previous release from git history; test its data directories and a rolling upgrade under load
+upgrade:    ## build earlier releases from git history; test a rolling upgrade under load, and one that stops all members
 	@packaging/setup.sh all
 	previous=$${OXKEEPER_PREVIOUS_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh)} && \
-	OXKEEPER_PREVIOUS_BINARY=$$previous $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
+	older=$${OXKEEPER_OLDER_BINARY:-$$(CARGO="$(CARGO)" packaging/previous-release.sh older)} && \
+	OXKEEPER_PREVIOUS_BINARY=$$previous OXKEEPER_OLDER_BINARY=$$older \
+	    $(PLAIN) --test process -- --nocapture --test-threads=1 ensemble::upgrade previous_release_set_up $(ARGS)
 
 sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FROM=5000" for others), 200 of each scenario, and crash images of a member
 	@packaging/setup.sh build

@@ -3,15 +3,15 @@
 #
 #   packaging/previous-release.sh            its binary
 #   packaging/previous-release.sh packages   a directory with its packages, built by its own scripts
-#   packaging/previous-release.sh older      the binary of the release before it, from which sites still upgrade
+#   packaging/previous-release.sh older      the binary of 0.2.0, for the test of an upgrade that stops all members
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/arch.sh
 
-# Version 0.6.0.
-COMMIT=16271f084100066d5812ca9ca33eaed760fb2d60
-# Version 0.5.0.
-OLDER_COMMIT=ede2130db002b649b9dc0c2f554fe3bb556122ef
+# Version 0.7.0.
+COMMIT=a316d9d1ce1a5860aff7051061eb8b7d4424466c
+# Version 0.2.0, which cannot run in one ensemble with this build. It does not move on with the releases.
+OLDER_COMMIT=e8b91fc4a56e4a1d88c6e398362e6db5dd241a6a
 releases=${OXKEEPER_CACHE:-$HOME/.cache/oxkeeper}/releases
 
 build_binary() {

@@ -12,7 +12,7 @@ use crate::scenarios::{self, Scenario};
 use crate::setup::{Authentication, Failover, Setup, Ticks};
 use crate::support::rng::Rng;
 
-/// A series of drawn cases. Only [`Family::Any`] has members of earlier releases.
+/// A series of drawn cases. Only [`Family::Any`] has members of the previous release.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Family {
     Any,
@@ -47,7 +47,9 @@ impl Family {
         if self == Family::Any {
             return;
         }
-        mix.iter_mut().filter(|release| release.is_earlier()).for_each(|release| *release = Release::Tested);
+        mix.iter_mut()
+            .filter(|release| **release == Release::Previous)
+            .for_each(|release| *release = Release::Tested);
         if self == Family::ZooKeeperLed {
             mix[0] = Release::ZooKeeper;
             // The first follower may be down from the start.
@@ -143,8 +145,7 @@ impl Draw {
         let replaced: &[Release] = self.rng.weighted(&[
             (28, &[][..]),
             (36, &[Release::ZooKeeper]),
-            (12, &[Release::Previous]),
-            (20, &[Release::Older]),
+            (32, &[Release::Previous]),
             (4, &[Release::ZooKeeper, Release::Previous]),
         ]);
         // A member that is down would not make the ensemble a mixed one.
@@ -310,7 +311,7 @@ mod tests {
     #[test]
     fn the_default_seeds_cover_each_fault_and_each_release_in_each_role() {
         let cases = crate::cases::select("drawn").unwrap();
-        for release in [Release::ZooKeeper, Release::Older, Release::Previous] {
+        for release in [Release::ZooKeeper, Release::Previous] {
             let mixes = || cases.iter().map(|case| &case.scenario.mix);
             assert!(mixes().any(|mix| mix[0] == release), "{release:?} never leads");
             assert!(mixes().any(|mix| mix[0] == Release::Tested && mix.contains(&release)), "{release:?}");

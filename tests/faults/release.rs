@@ -13,8 +13,6 @@ use crate::{Result, output_of, zookeeper};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Release {
     ZooKeeper,
-    /// The release before the previous one.
-    Older,
     Previous,
     /// The binary under test.
     Tested,
@@ -24,14 +22,9 @@ impl Release {
     pub fn letter(self) -> char {
         match self {
             Release::ZooKeeper => 'Z',
-            Release::Older => 'O',
             Release::Previous => 'P',
             Release::Tested => 'T',
         }
-    }
-
-    pub fn is_earlier(self) -> bool {
-        matches!(self, Release::Older | Release::Previous)
     }
 
     pub fn kind(self) -> Kind {
@@ -39,13 +32,14 @@ impl Release {
     }
 
     fn program(self) -> Result<PathBuf> {
-        let variable = match self {
-            Release::ZooKeeper => return zookeeper::server_jar(),
-            Release::Tested => return Ok(ox::binary().to_owned()),
-            Release::Older => "OXKEEPER_OLDER_BINARY",
-            Release::Previous => "OXKEEPER_PREVIOUS_BINARY",
-        };
-        Ok(env::var_os(variable).ok_or(format!("{variable} is not set; use `make faults`"))?.into())
+        match self {
+            Release::ZooKeeper => zookeeper::server_jar(),
+            Release::Tested => Ok(ox::binary().to_owned()),
+            Release::Previous => {
+                let path = env::var_os("OXKEEPER_PREVIOUS_BINARY");
+                Ok(path.ok_or("OXKEEPER_PREVIOUS_BINARY is not set; use `make faults`")?.into())
+            }
+        }
     }
 
     /// Returns the version and the commit that an Oxkeeper binary reports, such as `0.7.0-0123456789`.
@@ -72,7 +66,7 @@ impl Release {
     pub fn serve_command(self, spec: &Spec, config: &Path) -> Result<Command> {
         match self {
             Release::ZooKeeper => zookeeper::serve_command(spec, config),
-            Release::Older | Release::Previous => Ok(ox::serve_command_of(&self.program()?, spec, config)),
+            Release::Previous => Ok(ox::serve_command_of(&self.program()?, spec, config)),
             Release::Tested => Ok(ox::serve_command(spec, config)),
         }
     }

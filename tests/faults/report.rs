@@ -13,7 +13,7 @@ A dash marks a control that was not run because it could not change the verdict.
 [README](README.md) explains the figures and the results.
 
 The members are listed with the leader first, and observers after a plus sign. They run the tested binary (T),
-ZooKeeper (Z), the previous release (P) or the one before it (O).";
+ZooKeeper (Z) or the previous release (P).";
 
 pub fn page(comparisons: &[Comparison]) -> String {
     let [passed, excused, noisy, failed] =

@@ -7,7 +7,7 @@ use crate::fault::Members::{
     All, AllExceptFirstFollower, FirstFollower, Followers, FollowersExceptFirst, LastFollower, Leader,
 };
 use crate::fault::{Fault, LASTING, LEAD_IN, Millis, Packets, RoleChange, Step};
-use crate::release::Release::{self, Older, Tested, ZooKeeper};
+use crate::release::Release::{self, Previous, Tested, ZooKeeper};
 use crate::setup::Setup;
 use Goal::{NoDisconnect, NoElection, NoSnapshot, OutageUnder, ResumeUnder};
 
@@ -112,7 +112,7 @@ fn maintenance() -> Vec<Scenario> {
         scenario("all-crash", &[Crash(All).at(0), Restart(All).at(1000)]),
         scenario("crash-during-promotion", &promotion).setup(with_observer),
         scenario("older-follower-blip", &[PowerLoss(FirstFollower).at(-LEAD_IN), cut(LastFollower, 2000)])
-            .mix(&[Tested, Tested, Older]),
+            .mix(&[Tested, Tested, Previous]),
     ]
 }
 

@@ -49,10 +49,6 @@ keep_gnu_timeout_for_interruptions() {
 prepare_host() { if [ "$1" = admin ]; then keep_gnu_timeout_for_interruptions; else mount_new_disk "$1"; fi; }
 
 # The package takes over a disk that was mounted first, but the tutorial mounts it afterwards.
-prepare_member() { # prepare_member HOST old|new
-    mount_new_disk "$1" || return 1
-    # Release 0.6.0 needs these steps on such a host.
-    [ "$2" = new ] || on "$1" "chown oxkeeper: /var/lib/oxkeeper && echo '${ADDRESS[$1]} $1.example.com' >> /etc/hosts"
-}
+prepare_member() { mount_new_disk "$1"; }
 
 remove_data() { mount_new_disk "$1"; }

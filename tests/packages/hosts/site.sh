@@ -78,7 +78,7 @@ serves() {
 
 # follow_tutorial old|new [OPTIONS]: sets up a fresh site with that package, and with these options of `oxkeeper setup`.
 follow_tutorial() {
-    create_admin_host && each create && install_package admin "$1" && each install_package "$1" && each prepare_member "$1" &&
+    create_admin_host && each create && install_package admin "$1" && each install_package "$1" && each prepare_member &&
         step admin tutorial generate "oxkeeper() { command oxkeeper \"\$@\" ${2:-}; }" && step admin tutorial distribute &&
         each step tutorial install && each step tutorial enable && each has_joined &&
         step admin tutorial close-root && on admin 'sh ensemble/shell.sh create /kept precious'

@@ -117,8 +117,6 @@ applies_past_edited_file() {
     on admin "rm $file" && return $status
 }
 
-names_release_of_checks() { with_setting maxClientCnxns=300 plan_says 'needs release 0.7.0' apply; }
-
 passes_with_clients() { passes_checked "$1" && ! grep 'Accepted by' "$work/played"; }
 correct_setting() { holds "correct: $1" harmless passes_with_clients "${2:-add $1}"; } # correct_setting DESCRIPTION [EDIT]
 
@@ -186,7 +184,6 @@ make_wrong_runs() {
     slip 22 'two people in one directory, of whom one is refused' 'accepted, 3 changed' 'Another run' shares_directory
     slip 25 'an edit of hosts/HOST/zoo.cfg' 'failed, 2 changed' 'zk2.* lacks the change of access.deny.eve' applies_past_edited_file
     slip 23 'upgrade with the previous release' 'accepted, 0 changed' 'plan: downgrade' upgrades_with "$(package_of old)"
-    holds 'the plan names the release that its checks need' names_release_of_checks
     holds 'correct: an upgrade' harmless play upgrade
 }
 

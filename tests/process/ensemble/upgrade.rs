@@ -1,8 +1,8 @@
-//! Tests compatibility with the previous release: this build must open its data directories, and must work in
-//! one ensemble with its members.
+//! Tests compatibility with earlier releases: this build must open their data directories, and must work in one
+//! ensemble with the members of the previous one.
 //!
-//! `OXKEEPER_PREVIOUS_BINARY` is the path of that release's binary. `make upgrade` builds the binary and runs
-//! these tests.
+//! `OXKEEPER_PREVIOUS_BINARY` is the path of that release's binary, and `OXKEEPER_OLDER_BINARY` that of a release
+//! before 0.7.0. `make upgrade` builds both and runs these tests.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use oxkeeper::client::{Blocking, ClientConfig, ClientError};
-use oxkeeper_core::types::{Acl, CreateMode};
+use oxkeeper_core::error::Code;
+use oxkeeper_core::types::{Acl, CreateMode, Id};
 
 use super::conflicts::{self, STRAY};
 use super::second_site::{self, site_members, wait_until};
@@ -29,6 +30,11 @@ fn previous_binary() -> Result<PathBuf, Missing> {
     let path = std::env::var_os("OXKEEPER_PREVIOUS_BINARY").filter(|path| !path.is_empty());
     path.map(PathBuf::from)
         .ok_or_else(|| Missing::new("make upgrade builds the previous release and runs it"))
+}
+
+fn older_binary() -> Result<PathBuf, String> {
+    let path = std::env::var_os("OXKEEPER_OLDER_BINARY").filter(|path| !path.is_empty());
+    path.map(PathBuf::from).ok_or_else(|| "make upgrade runs it".to_owned())
 }
 
 /// Starts all members with `binary`, or with the binary under test if it is `None`.
@@ -196,8 +202,87 @@ fn reopen(previous: &Path, members: usize, clean_stop: bool) {
     }
 }
 
+/// Follows the manual's way for a release that cannot run in one ensemble with this build.
+#[test]
+fn an_older_release_is_upgraded_by_stopping_all_members() {
+    let _turn = run_beside_others();
+    let older = need!("upgrade: all members at once", older_binary());
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines = ["preAllocSize=64", "snapCount=40", "maxSessionTimeout=120000"].map(str::to_owned).to_vec();
+    let mut group = Group::new(&plan).unwrap_or_else(|why| panic!("{why}"));
+    launch_all(&mut group, Some(&older));
+    let owner = connect(&group.members[0]);
+    fill(&owner).unwrap_or_else(|why| panic!("{why}\n{}", group.logs()));
+    owner.wait(owner.client().add_auth("digest", b"owner:secret")).expect("a login");
+    let private = [Acl { id: Id::new("auth", ""), ..Acl::open() }];
+    owner.wait(owner.client().create("/private", Some(b"x"), &private, CreateMode::Persistent)).unwrap();
+    let leaver = connect_with_timeout(&group.members[1], Duration::from_secs(6));
+    leaver.wait(leaver.client().create("/left", None, &[Acl::open()], CreateMode::Ephemeral)).unwrap();
+    owner.wait(owner.client().sync("/")).expect("a sync");
+    let mut before = read_tree(&owner).expect("the tree");
+    assert!(before.remove("/left").is_some());
+
+    stop_all(&mut group);
+    // No member is running, so this client cannot close its session.
+    drop(leaver);
+    launch_all(&mut group, None);
+
+    wait_until(&mut group, "the owner is back, and the other session has expired", |_| {
+        matches!(owner.wait(owner.client().exists("/left", false)), Ok(None))
+    });
+    assert_eq!(owner.wait(owner.client().ephemerals("/")).expect("the owner's znodes").len(), 20);
+    // The deletion has changed the stat of the root.
+    before.remove("/");
+    for member in &group.members {
+        let zk = connect(member);
+        let refusal = zk.wait(zk.client().get("/private", false));
+        assert!(matches!(refusal, Err(ClientError::Refused { code: Code::NoAuth, .. })), "{refusal:?}");
+        zk.wait(zk.client().add_auth("digest", b"owner:secret")).expect("a login");
+        let mut after = read_tree(&zk).expect("the tree");
+        after.remove("/");
+        assert_eq!(after, before, "server {}", member.id);
+        assert_not_repaired(member);
+    }
+    owner.wait(owner.client().set("/private", Some(b"y"), 0)).expect("a write");
+}
+
+#[test]
+fn two_sites_of_an_older_release_are_upgraded_by_stopping_all_members() {
+    let _turn = run_beside_others();
+    let older = need!("upgrade: two sites at once", older_binary());
+    need!("upgrade: promote", skip::root());
+    need!("upgrade: Kerberos", available());
+    let (mut group, _wan) = second_site::prepare(Security::FULL, &[]);
+    launch_all(&mut group, Some(&older));
+    let shape = LoadSpec { clients: 6, pause: Duration::from_millis(20), ..shape() };
+    let load = group.load(LoadDriver::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
+    let mut loaded = LoadedGroup { group, load, moments: Vec::new() };
+    loaded.wait_for_progress();
+    loaded.record_event("all servers change to this build".to_owned());
+    stop_all(&mut loaded.group);
+    launch_all(&mut loaded.group, None);
+    loaded.wait_for_progress();
+    let standby = site_members(1);
+    second_site::promote_when_possible(&mut loaded.group, *standby.start(), &["--planned"]);
+    loaded.group.wait_all().unwrap_or_else(|why| panic!("{why}"));
+    assert!(standby.contains(&loaded.leader()));
+    loaded.wait_for_progress();
+    loaded.group.members.iter().for_each(assert_not_repaired);
+    loaded.finish(0);
+}
+
+fn stop_all(group: &mut Group) {
+    for member in &mut group.members {
+        assert_eq!(member.stop().and_then(|status| status.code()), Some(0), "{}", member.log_end());
+    }
+}
+
 fn connect(member: &Member) -> Blocking {
-    let config = ClientConfig::new(&member.address()).expect("an address").timeout(Duration::from_secs(120));
+    connect_with_timeout(member, Duration::from_secs(120))
+}
+
+fn connect_with_timeout(member: &Member, timeout: Duration) -> Blocking {
+    let config = ClientConfig::new(&member.address()).expect("an address").timeout(timeout);
     let (zk, _) = Blocking::start(config).expect("a client");
     zk.wait_connected(SETTLE).unwrap_or_else(|why| panic!("{why}\n{}", member.log_end()));
     zk
