@@ -108,14 +108,14 @@ oxkeeper() {
         'status --json '* | 'status --ensemble '*) ensemble_status ;;
         'status --safe-to-stop '*) two_others_serve ;;
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
-        'check --help') [ -e "$ROOT/is-old" ] || echo --changes-to ;;
+        check\ *\ --ids-after\ *) ;;
         check\ *\ --changes-to\ *) compare_configs "$2" "$4$2" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
         shell\ *' sync /') echo 'Sync is OK' ;;
         doctor\ keytab\ *' --principal zookeeper/outdated') event login && echo 'error    DOC_KEYTAB_STALE  Preauthentication failed' ;;
         'fsck --for-zookeeper '*) [ ! -e "$ROOT/unsynchronized" ] || { echo 'ZooKeeper would not start' && false; } ;;
         resolve\ *' --keep other --force') ! host_serves "$ROOT" && rm "$ROOT/unsynchronized" && event move ;;
-        'setup --describe' | fsck\ * | dump\ * | doctor\ *) ;;
+        fsck\ * | dump\ * | doctor\ *) ;;
         *) unexpected oxkeeper "$@" ;;
     esac
 }

@@ -51,14 +51,14 @@ class Clients(PlanLab):
         self.assertEqual(self.events(), RESTARTS)
 
     def test_the_last_lines_say_what_was_not_checked(self):
-        self.zk1.write("is-old")
+        (self.directory / "hosts" / ("zk1" + DOMAIN) / "install.sh").write_text("# edited\n")
         self.zk2.write("cannot-compare")
         self.find(self.zk3, not_checked="the server did not answer")
         self.play("apply")
         self.assertEqual(self.events(), RESTARTS)
         self.assertRegex(
             self.said,
-            "zk1: warning: .*not checked.*0.7.0.*\nzk2: warning: .*not checked.*zoo.cfg is invalid\n"
+            "zk1: warning: .*not checked.*edited install.sh.*\nzk2: warning: .*not checked.*zoo.cfg is invalid\n"
             "zk3: warning: not checked: the server did not answer\n$",
         )
 

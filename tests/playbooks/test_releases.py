@@ -1,6 +1,6 @@
 """The refusal of releases before 0.7.0."""
 
-from lab import DOMAIN, Lab
+from lab import DOMAIN, Host, Lab
 
 BOTH_WAYS = r"(?s:.*)through 0\.7\.0 \(commit a316d9d1\)(?s:.*)stop all members.*install the package by hand, and start"
 PLAYBOOKS = ("apply", "rotate", "upgrade", "migrate", "restore")
@@ -28,7 +28,7 @@ class Releases(Lab):
     def test_every_playbook_refuses_an_old_server_although_its_package_is_new(self):
         self.run_release(self.zk3, "0.6.0")
         for name in PLAYBOOKS:
-            self.refuses_untouched("zk3.*: The running server is Oxkeeper 0.6.0", name, rotate="ca", force=True)
+            self.refuses_untouched(r"zk3.*:\s+The running server is Oxkeeper 0.6.0", name, rotate="ca", force=True)
         self.refuses_untouched("running server", "upgrade", check=True)
         self.refuses_untouched("running server", "upgrade", only="zk1" + DOMAIN, package=self.package("0.8.0-1"))
 
@@ -36,7 +36,7 @@ class Releases(Lab):
         self.zk3.write("version", "0.2.0-1")
         self.zk3.remove("active/oxkeeper")
         for name in PLAYBOOKS:
-            self.refuses_untouched("zk3.*: The installed package is Oxkeeper 0.2.0", name, rotate="ca")
+            self.refuses_untouched(r"zk3.*:\s+The installed package is Oxkeeper 0.2.0", name, rotate="ca")
 
     def test_an_old_package_is_not_installed(self):
         package = self.package("0.6.0-20270104.9")
@@ -59,3 +59,9 @@ class Releases(Lab):
         self.play("migrate", package=self.package("0.8.0-1"))
         self.assertEqual(self.each("version"), ["0.8.0-1"] * 3)
         self.assertTrue(all(host.has("active/oxkeeper") for host in self.hosts.values()))
+
+    def test_an_old_release_on_another_host_does_not_read_the_backup(self):
+        vault = Host(self.path / "vault")
+        vault.write("version", "0.5.0-1")
+        self.hosts["vault"] = vault
+        self.refuses("vault has Oxkeeper 0.5.0.*copy the backup to this host", "restore", backup="vault:/backup")

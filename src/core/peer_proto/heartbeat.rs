@@ -5,8 +5,6 @@
 //! zero (4)   stamp: run (8), time (8)   has echo (4)   echo: run (8), time (8)   valid for: ms (4)   other site (4)
 //! ```
 //!
-//! Releases up to 0.2.0 send only the first line, and ignore the second.
-//!
 //! # Invariants
 //!
 //! * A heartbeat can be parsed as a notification, in which the zero is the length of the configuration. Its
@@ -60,16 +58,17 @@ impl Stamp {
 }
 
 /// Whether a voter knows of any contact with the standby site in the current generation.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum OtherSite {
     /// The voter has not seen the generation begin.
+    #[default]
     Unknown = 0,
     Unmet = 1,
     Met = 2,
 }
 
 /// The part of a heartbeat that proves its age, and from which a generation is confirmed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Evidence {
     pub(crate) stamp: Stamp,
     /// The stamp of the latest heartbeat from the receiver.
@@ -129,13 +128,13 @@ pub struct Heartbeat {
     pub hears_active: bool,
     /// Whether the sender has received an operator's request for a planned switch.
     pub wants_switch: bool,
-    /// It is `None` if the sender runs a release up to 0.2.0.
-    pub evidence: Option<Evidence>,
+    /// Dates the heartbeat.
+    pub evidence: Evidence,
 }
 
 impl Heartbeat {
     pub(crate) fn other_site(&self) -> OtherSite {
-        self.evidence.map_or(OtherSite::Unknown, |evidence| evidence.other_site)
+        self.evidence.other_site
     }
 
     /// Appends the encoded heartbeat to `out`, without a length prefix.
@@ -151,9 +150,7 @@ impl Heartbeat {
         w.i64(self.floor.map_or(NONE.into(), |floor| floor.0));
         w.i32(self.lag.map_or(NONE, |lag| number(lag.millis)));
         w.i32(self.lag.map_or(NONE, |lag| number(lag.transactions)));
-        if let Some(evidence) = &self.evidence {
-            evidence.write(&mut w);
-        }
+        self.evidence.write(&mut w);
     }
 
     /// Decodes a heartbeat, or returns `None` if `bytes` is not a valid one.
@@ -168,7 +165,7 @@ impl Heartbeat {
         let position = number(r.i32().ok()?).zip(zxid(r.i64().ok()?));
         let floor = zxid(r.i64().ok()?);
         let lag = number(r.i32().ok()?).zip(number(r.i32().ok()?));
-        let evidence = if r.is_empty() { None } else { Some(Evidence::read(&mut r)?) };
+        let evidence = Evidence::read(&mut r)?;
         Some(Heartbeat {
             generation,
             position: position.map(|(epoch, last)| HistoryPosition { epoch, last }),
@@ -212,9 +209,7 @@ mod tests {
             valid_for: Duration::from_millis(7),
             other_site: OtherSite::Unmet,
         };
-        let stamped = Heartbeat { evidence: Some(evidence), ..full };
-        assert!(bytes(&stamped).starts_with(&bytes(&full)), "earlier releases read only the start");
-        assert!((41..bytes(&stamped).len()).all(|len| Heartbeat::decode(&bytes(&stamped)[..len]).is_none()));
+        let stamped = Heartbeat { evidence, ..full };
         for heartbeat in [Heartbeat::default(), full, stamped] {
             assert_eq!(Heartbeat::decode(&bytes(&heartbeat)), Some(heartbeat));
             assert_eq!(Notification::decode(&bytes(&heartbeat)), Ok(None));

@@ -28,7 +28,7 @@ pub use notification::{Notification, PeerState};
 pub use packet::{
     Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, SessionMove, Touch,
 };
+pub(crate) use ping::LeaderReport;
 pub use ping::PingRound;
 pub use ping::{KEEP_ALIVE, Ping, Pong};
-pub(crate) use ping::{LeaderReport, SILENCE_REPORT};
 pub use probe::{Opinion, Probe, Stance, Trust};

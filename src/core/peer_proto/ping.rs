@@ -6,13 +6,12 @@
 //! pong   zxid: flags | round      data: sessions, as in ZooKeeper
 //! ```
 //!
-//! ZooKeeper's learners (3.4 to 3.9) and earlier releases of Oxkeeper ignore the data of a ping and echo its
+//! ZooKeeper's learners (3.4 to 3.9) ignore the data of a ping and echo its
 //! zxid. A learner sets flags only after it has received a ping with this data, so a leader without the
 //! extension never sees them.
 //!
 //! Ten bits of the flags may hold the learner's capacity for znodes.
-//! Two more report whether its disk has room, but only if the ping asks for that. Releases up to 0.5.0 take those
-//! two for part of the round, and would discard the pong.
+//! Two more report whether its disk has room, but only if the ping asks for that.
 //!
 //! `zab/leader/rounds.rs` and `zab/answers.rs` explain how the rounds are used.
 
@@ -37,7 +36,7 @@ const ASKS_FOR_ROOM: u8 = 4;
 
 /// The bits of a pong's zxid that hold the round. The other bits are flags, and unknown flags are ignored.
 const ROUND_MASK: i64 = (1 << 50) - 1;
-/// The two answers to [`ASKS_FOR_ROOM`]. No answer has both, so none can be mistaken for [`SILENCE_REPORT`].
+/// The two answers to [`ASKS_FOR_ROOM`].
 const HAS_ROOM: i64 = 1 << 50;
 const LACKS_ROOM: i64 = 1 << 51;
 /// The flag by which a sender identifies itself as an Oxkeeper server that understands the extension.
@@ -94,8 +93,7 @@ impl Ping {
         Packet::with(PacketKind::Ping, Zxid(self.round.bits()), data.into())
     }
 
-    /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper or from an earlier release of
-    /// Oxkeeper.
+    /// Decodes an extended ping. Returns `None` for a ping from ZooKeeper.
     pub fn from_packet(packet: &Packet) -> Option<Ping> {
         let mut reader = Reader::new(packet.data.as_deref()?.strip_prefix(MARKER)?);
         let interval = Duration::from_millis(u64::try_from(reader.i32().ok()?).ok()?);
@@ -111,7 +109,7 @@ pub(crate) struct LeaderReport {
     pub is_quorum_lost: bool,
     /// Whether the pong should report the room on the learner's disk.
     pub asks_for_room: bool,
-    /// The learners that have not identified themselves as Oxkeeper servers. Releases up to 0.2.0 send no list.
+    /// The learners that have not identified themselves as Oxkeeper servers. An observer gets no list.
     pub zookeeper_learners: Option<Vec<ServerId>>,
 }
 
@@ -151,10 +149,6 @@ impl LeaderReport {
 /// A sign of life that may be sent in either direction and is not answered. It is sent only to a peer that is
 /// known to be an Oxkeeper server.
 pub const KEEP_ALIVE: Packet = Packet::bare(PacketKind::Ping, Zxid(NATIVE));
-
-/// The zxid of a pong in which a former leader of release 0.3.0 lists silent sessions instead of active ones. A
-/// leader must ignore it: the pong answers no ping, and its entries have no timeouts.
-pub(crate) const SILENCE_REPORT: Zxid = Zxid(NATIVE | HAS_ROOM | LACKS_ROOM | ROUND_MASK);
 
 /// The contents of the zxid field in the answer to a ping.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -264,14 +258,13 @@ mod tests {
     }
 
     #[test]
-    fn the_room_leaves_the_rest_of_the_pong_and_the_silence_report_alone() {
-        assert_eq!(SILENCE_REPORT, Zxid(0x400f_ffff_ffff_ffff));
-        let pong = Pong::from_zxid(SILENCE_REPORT);
+    fn the_room_leaves_the_rest_of_the_pong_alone() {
+        let pong = Pong::from_zxid(Zxid(NATIVE | ROUND_MASK));
         assert_eq!(Pong::has_room(pong.to_zxid()), None);
         for has_room in [false, true] {
             let zxid = Pong::with_room(pong.to_zxid(), has_room);
             assert_eq!((Pong::from_zxid(zxid), Pong::has_room(zxid)), (pong, Some(has_room)));
-            assert!(zxid != SILENCE_REPORT && Pong::capacity(zxid).is_none());
+            assert!(Pong::capacity(zxid).is_none());
         }
     }
 

@@ -88,17 +88,9 @@ pub(super) fn parts_applied(
     recorded: &mut MultiCursor,
     parts: &[SubTxn],
     results: &[(i32, TxnResult)],
-    changes: &[NodeChange<'_>],
 ) {
     let header = &pending.record.header;
-    let Some(origin) = pending.origin() else {
-        // No local client sent this multi. It is reported only if it deletes the ephemerals of a closing
-        // session.
-        if is_legacy_close_batch(header, parts) {
-            ephemerals(shared, header, parts.iter().filter_map(deleted_path), changes);
-        }
-        return;
-    };
+    let Some(origin) = pending.origin() else { return };
     // A failed multi is reported as a whole by `applied`.
     let Some(asked) = origin.audited.as_ref().filter(|_| !has_failed(results)) else { return };
     let base = base_decision(origin, asked, header);
@@ -336,18 +328,6 @@ pub(super) fn ephemerals<'p>(
     }
     // The remaining deletions are ephemerals that the transaction did not list.
     gone.for_each(|path| report(path, Code::Ok));
-}
-
-/// Returns whether this multi is a batch of deletes for a closing session. Leaders of earlier Oxkeeper
-/// releases wrote such batches when a session had many ephemerals.
-///
-/// A batch has a session id but the xid 0, whereas clients number their requests from 1.
-fn is_legacy_close_batch(header: &TxnHeader, parts: &[SubTxn]) -> bool {
-    header.client_id != 0 && header.cxid == 0 && parts.iter().all(|part| deleted_path(part).is_some())
-}
-
-fn deleted_path(part: &SubTxn) -> Option<&str> {
-    if let Txn::Delete { path } = &part.txn { Some(path) } else { None }
 }
 
 /// Reports that the server itself deleted an empty container or an expired TTL znode.

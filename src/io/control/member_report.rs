@@ -72,23 +72,8 @@ pub struct MemberReport {
     /// acknowledged.
     pub learners: Vec<(u64, i64)>,
     pub problems: Vec<ReportedProblem>,
-    /// The keys that the member has reloaded, but cannot apply without a restart. Members before 0.7.0 do not
-    /// send this field, so read it with [`MemberReport::into_pending_keys`].
-    pub pending_keys: Option<Vec<String>>,
-}
-
-/// Precedes the pending keys in a problem that a member before 0.7.0 reports.
-const RELEASED_PENDING_PREFIX: &str = "changed settings take effect only after a restart: ";
-
-impl MemberReport {
-    /// Returns the keys that wait for a restart, whichever release the member runs.
-    pub fn into_pending_keys(self) -> Vec<String> {
-        self.pending_keys.unwrap_or_else(|| {
-            let texts = self.problems.iter().map(|problem| &problem.what);
-            let lists = texts.filter_map(|text| text.strip_prefix(RELEASED_PENDING_PREFIX));
-            lists.flat_map(|keys| keys.split(", ")).map(str::to_owned).collect()
-        })
-    }
+    /// The keys that the member has reloaded, but cannot apply without a restart.
+    pub pending_keys: Vec<String>,
 }
 
 /// A problem to show on the home page, with the action that the operator should take.
@@ -308,23 +293,8 @@ mod tests {
     }
 
     #[test]
-    fn pending_keys_are_read_from_the_wording_of_earlier_releases() {
-        let released = r#"{"role": "follower", "problems": [
-            {"what": "the disk is not responding", "remedy": ""},
-            {"what": "changed settings take effect only after a restart: sslQuorum, tickTime", "remedy": ""}
-        ]}"#;
-        let report: MemberReport = serde_json::from_str(released).unwrap();
-        assert_eq!(report.clone().into_pending_keys(), ["sslQuorum", "tickTime"]);
-
-        let current = MemberReport { pending_keys: Some(vec!["initLimit".to_owned()]), ..report };
-        assert_eq!(current.into_pending_keys(), ["initLimit"]);
-    }
-
-    /// During a rolling upgrade, `check --rolling-to` of an earlier release reads this release's wording.
-    #[test]
-    fn pending_keys_are_reported_in_the_wording_of_earlier_releases() {
+    fn a_problem_names_the_pending_keys() {
         let problem = Problem::caused_by(ProblemKind::RestartPending, "sslQuorum, tickTime");
-        assert_eq!(problem.what, format!("{RELEASED_PENDING_PREFIX}sslQuorum, tickTime"));
         assert_eq!(problem.pending_keys().collect::<Vec<_>>(), ["sslQuorum", "tickTime"]);
         assert_eq!(Problem::caused_by(ProblemKind::ConfigRejected, "tickTime").pending_keys().count(), 0);
     }

@@ -75,16 +75,6 @@ pub(crate) fn address(pid: i32) -> String {
 
 /// Asks the server with this process id to reload. Returns `None` if that process does not listen.
 pub async fn request(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
-    match exchange(pid, mode).await {
-        // Release 0.3.0 closes the connection instead of answering, but each of its reloads is a forced one.
-        Err(why) if mode == ReloadMode::Forced && why.kind() == io::ErrorKind::UnexpectedEof => {
-            exchange(pid, ReloadMode::Normal).await
-        }
-        answer => answer,
-    }
-}
-
-async fn exchange(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerdict>> {
     let Some(stream) = connect(pid).await else { return Ok(None) };
     Ok(Some(serde_json::from_slice(&round_trip(stream, &mode.request()).await?)?))
 }

@@ -35,6 +35,11 @@ class Archive:
         self._point = point
         remote = re.fullmatch(r"([^/]+):(/.*)", backup)
         self._host, path = remote.groups() if remote else ("", str(Path(backup).expanduser().resolve()))
+        if self._host and (old := re.match(rb"oxkeeper (0\.[0-6]\.\S+)", self._run("oxkeeper --version"))):
+            raise Failure(
+                f"{self._host} has Oxkeeper {old[1].decode()}, but the playbook needs 0.7.0 or later to read the backup. "
+                "Install the package there, or copy the backup to this host."
+            )
         preview = ["oxkeeper", "restore", "--from", path, "--at", point, "--data-dir", "/nonexistent", "--dry-run", "--json"]
         report = json.loads(self._run(join(preview)).splitlines()[-1])
         self._path: str = report["archive"]
@@ -43,8 +48,7 @@ class Archive:
         self.digest: str = report["digest"] or ""
         self.highest_epoch: int = (report["epoch"] or 1) - 1
         self.warnings: list[str] = report["warnings"]
-        # The host may have an earlier release, which refuses any damage.
-        self._damaged: list[str] = report.get("damaged_files", [])
+        self._damaged: list[str] = report["damaged_files"]
         self._manifest = self._read_manifest()
         self.size = sum(self._files().values()) if self._manifest else int(self._run(f"wc -c < {quote(self._path)}"))
 
@@ -57,10 +61,7 @@ class Archive:
         output = self._run(join(["oxkeeper", "backup", "verify", path, "--at", self._point])).decode(errors="replace")
         # The plan prints the warnings itself, and the size of a snapshot is not that of the tree.
         omitted = ("archive: ", "created ", "snapshot ", "log ", "digest ", "warning: ")
-        lines = [line for line in output.splitlines() if not line.startswith(omitted)]
-        if not any("znodes" in line for line in lines):
-            lines.append("the number of znodes is unknown, because the backup's host has an earlier release")
-        return "\n".join(lines)
+        return "\n".join(line for line in output.splitlines() if not line.startswith(omitted))
 
     def chunks(self) -> Iterator[bytes]:
         """Yields the archive as a tar file, which the members read without the program tar."""

@@ -31,7 +31,7 @@ table! {
             "server.<id>" "" ConfigValueKind::Member, "" "" WORKS, "Defines an ensemble member as `host:quorumPort:electionPort[:role]`, optionally followed \
                  by `;[host:]clientPort`. Separate several quorum addresses with `|`.";
         "server.<id> (secure client part)" "" ConfigValueKind::Member, "" "" WORKS, "As in ZooKeeper 3.10, a server line can end with `;[host:]secureClientPort`, as in \
-             `;2181;2281` or `;;2281`. ZooKeeper 3.9 and Oxkeeper 0.2.0 cannot be members of an ensemble \
+             `;2181;2281` or `;;2281`. ZooKeeper 3.9 cannot be a member of an ensemble \
              with such a line. A reconfiguration can move this port, but cannot add one to an existing member.";
         "group.<gid>" "" TEXT, "" "" WORKS, "Ids of the servers in one group of a hierarchical quorum, separated by colons.";
         "weight.<sid>" "" TEXT, "" "" WORKS, "Voting weight of a server in a hierarchical quorum, 0 or more. A server without this key \

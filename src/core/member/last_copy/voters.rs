@@ -51,7 +51,7 @@ impl HeadStart {
 pub(super) struct VoterReport {
     state: PeerState,
     pub claim: ElectionClaim,
-    /// `None` if the voter runs ZooKeeper or a release before 0.2.0.
+    /// `None` if the voter runs ZooKeeper.
     pub history: Option<Arc<HistorySummary>>,
     /// Whether the voter itself has no data, whichever candidate it supports.
     pub is_empty: bool,

@@ -51,7 +51,7 @@ impl Applier {
                 long.is_complete = done.end == parts.len();
                 let batch = &parts[done];
                 if shared.audited() {
-                    audit::parts_applied(shared, pending, &mut long.audited, batch, results, &changes.all);
+                    audit::parts_applied(shared, pending, &mut long.audited, batch, results);
                 }
                 if results.iter().all(|(of, result)| *of != kind::ERROR && result.code == Code::Ok) {
                     parts_written(shared, batch);

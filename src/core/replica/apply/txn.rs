@@ -83,7 +83,7 @@ impl Applier {
         if shared.audited() {
             if let Txn::Multi(parts) = &record.txn {
                 let mut cursor = MultiCursor::default();
-                audit::parts_applied(shared, pending, &mut cursor, parts, &applied.parts, &changes.all);
+                audit::parts_applied(shared, pending, &mut cursor, parts, &applied.parts);
             }
             audit::applied(shared, pending, &applied, &changes.all, acl_before.as_deref());
         }

@@ -14,7 +14,7 @@ use super::peers::{LearnerPeer, PeerStage as At};
 use super::reasons::{LearnerViolation, StepDownReason};
 use super::{Leader, LeaderOutput, LeaderStage, Outstanding};
 use crate::peer_proto::payload::encode_designated;
-use crate::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind, Pong, SILENCE_REPORT, Touch};
+use crate::peer_proto::{Activation, ForwardedRequest, Packet, PacketKind, Pong, Touch};
 use crate::txn;
 use crate::types::{Instant, LinkId, ServerId, Zxid, invariant, mutant};
 use crate::zab::learner::{MOVED_MARK, MOVED_OP};
@@ -107,7 +107,6 @@ impl Leader {
                 self.recheck_commits = true;
                 self.hand_over_acked(link, packet.zxid);
             }
-            PacketKind::Ping if packet.zxid == SILENCE_REPORT => {}
             // The answer to a ping lists the sessions that were active on the learner, which keeps them from
             // expiring.
             PacketKind::Ping => {

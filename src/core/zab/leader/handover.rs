@@ -43,7 +43,7 @@ pub(crate) enum FollowerRoom {
     Lacking,
     /// The follower has not answered a ping yet.
     Awaited,
-    /// The follower reports nothing, because it has little room, or runs ZooKeeper or a release up to 0.5.0.
+    /// The follower reports nothing, because it has little room, or runs ZooKeeper.
     Unknown,
     Enough,
 }

@@ -9,7 +9,7 @@
 //! * [`Sites::expire`] runs before any evidence is considered. Contact within the site therefore extends a
 //!   confirmation, but never revives one.
 
-use super::{HEARTBEAT_TIMEOUT, Report, Sites};
+use super::{Report, Sites};
 use crate::limits::{CONFIRMATION_MS, STANDBY_ANSWER_MS};
 use crate::peer_proto::{Heartbeat, OtherSite};
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, mutant};
@@ -53,7 +53,7 @@ impl Sites {
     /// Rule 3: takes over the rest of another voter's confirmation.
     pub(super) fn confirm_by_voter(&mut self, report: &Report, now: Instant) {
         if let Some((floor, sent_after)) = report.heartbeat.floor.zip(report.sent_after) {
-            let rest = report.heartbeat.evidence.map_or(HEARTBEAT_TIMEOUT, |evidence| evidence.valid_for);
+            let rest = report.heartbeat.evidence.valid_for;
             self.confirm(floor, sent_after + rest.min(CONFIRMATION), now);
         }
     }

@@ -23,7 +23,6 @@
 mod confirmation;
 mod lag;
 mod promotion;
-mod queued_heartbeats;
 #[cfg(test)]
 mod tests;
 
@@ -37,7 +36,6 @@ use crate::peer_proto::{Evidence, Heartbeat, HistoryPosition, OtherSite, Replica
 use crate::types::{Generation, Instant, Rule, ServerId, Zxid, invariant, mutant};
 use lag::LagTracker;
 use promotion::TakeOver;
-use queued_heartbeats::QueuedHeartbeats;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -54,8 +52,8 @@ struct Report {
 }
 
 impl Report {
-    fn stamp(&self) -> Option<Stamp> {
-        self.heartbeat.evidence.map(|evidence| evidence.stamp)
+    fn stamp(&self) -> Stamp {
+        self.heartbeat.evidence.stamp
     }
 }
 
@@ -78,7 +76,6 @@ pub(crate) struct Sites {
     relied_on_until: Instant,
     /// The last heartbeat of each reachable member, including this one.
     members: BTreeMap<ServerId, Report>,
-    backlog: QueuedHeartbeats,
     lag: LagTracker,
     /// When this member started, or entered the current generation.
     entered: Instant,
@@ -125,7 +122,6 @@ impl Sites {
             // The previous process may have answered a voter just before it ended.
             relied_on_until: now + STANDBY_ANSWER_WAIT,
             members: BTreeMap::new(),
-            backlog: QueuedHeartbeats::default(),
             lag: LagTracker::new(now),
             entered: now,
             next_heartbeat: now,
@@ -189,10 +185,9 @@ impl Sites {
         if heartbeat.generation > self.generation {
             self.enter(heartbeat.generation, now);
         }
-        let report = Report { heartbeat, arrived: now, sent_after: self.date(from, &heartbeat, now) };
+        let report = Report { heartbeat, arrived: now, sent_after: self.date(&heartbeat, now) };
         Rule::UndatedHeartbeatDistrusted.mark_if(report.sent_after.is_none());
-        let run = |report: Report| report.stamp().map(|stamp| stamp.run);
-        if self.members.insert(from, report).and_then(run) != run(report) {
+        if self.members.insert(from, report).is_none_or(|last| last.stamp().run != report.stamp().run) {
             // The sender has just started or returned, and may be unable to vote until it gets an echo.
             self.next_heartbeat = now;
         }
@@ -218,14 +213,11 @@ impl Sites {
     }
 
     /// Determines [`Report::sent_after`] for a heartbeat that has just arrived.
-    fn date(&mut self, from: ServerId, heartbeat: &Heartbeat, now: Instant) -> Option<Instant> {
-        match heartbeat.evidence {
-            _ if mutant::on("backlog-confirms") => Some(now),
-            Some(evidence) => {
-                evidence.echo.filter(|echo| echo.run == self.run && echo.at <= now).map(|echo| echo.at)
-            }
-            None => (!self.backlog.count(from, now)).then_some(now),
+    fn date(&self, heartbeat: &Heartbeat, now: Instant) -> Option<Instant> {
+        if mutant::on("backlog-confirms") {
+            return Some(now);
         }
+        heartbeat.evidence.echo.filter(|echo| echo.run == self.run && echo.at <= now).map(|echo| echo.at)
     }
 
     /// Reports that the election connection to `peer` has closed.
@@ -240,7 +232,6 @@ impl Sites {
     /// each input, which would otherwise hide a pause of this process.
     pub(crate) fn expire(&mut self, now: Instant) {
         let me = self.me;
-        self.backlog.running(self.quorums.iter().flat_map(Quorum::voters).copied(), now);
         self.members.retain(|id, report| *id == me || now.since(report.arrived) < HEARTBEAT_TIMEOUT);
         self.switch_until.take_if(|until| now >= *until);
         self.take_over.take_if(|take_over| take_over.has_expired(now));
@@ -269,7 +260,7 @@ impl Sites {
         own.lag = self.lag.at_last_contact();
         own.hears_active = own.serves || self.members_of(self.active()).next().is_some();
         own.wants_switch = self.switch_until.is_some();
-        own.evidence = Some(self.evidence(now));
+        own.evidence = self.evidence(now);
         let before =
             self.members.insert(self.me, Report { heartbeat: own, arrived: now, sent_after: Some(now) });
         // Other members wait for changes of state, so those are sent immediately. Position, lag and times change
@@ -278,7 +269,7 @@ impl Sites {
             (
                 h.position.is_some(),
                 h.other_site(),
-                Heartbeat { position: None, lag: None, evidence: None, ..h },
+                Heartbeat { position: None, lag: None, evidence: Evidence::default(), ..h },
             )
         };
         let changed = before.is_none_or(|before| state(before.heartbeat) != state(own));
@@ -302,8 +293,8 @@ impl Sites {
 
     /// Returns this member's heartbeat with the echo for the recipient `to`.
     pub(crate) fn with_echo(&self, own: Heartbeat, to: ServerId) -> Heartbeat {
-        let echo = self.members.get(&to).and_then(Report::stamp);
-        Heartbeat { evidence: own.evidence.map(|evidence| Evidence { echo, ..evidence }), ..own }
+        let echo = self.members.get(&to).map(Report::stamp);
+        Heartbeat { evidence: Evidence { echo, ..own.evidence }, ..own }
     }
 
     /// When [`Sites::update`] has to be called next.

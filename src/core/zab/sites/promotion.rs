@@ -340,7 +340,7 @@ impl Sites {
         }
         Rule::PromotionWaits.mark_if(now < asked.due);
         let answered = self.majority_answered(self.standby(), now, |member| {
-            let is_relied_on = member.evidence.is_some_and(|evidence| !evidence.valid_for.is_zero());
+            let is_relied_on = !member.evidence.valid_for.is_zero();
             member.generation == self.generation
                 && member.position.is_some()
                 && (asked.force || !is_relied_on)

@@ -11,12 +11,11 @@ fn member(id: i64) -> Sites {
     let ensemble = Ensemble::parse(&(1..=6).map(line).collect::<Vec<_>>().join("\n"), false).unwrap();
     let mut sites =
         Sites::new(ServerId(id), &ensemble, &[4, 5, 6].into(), Generation::FIRST, RUN, Instant(0));
-    receive(&mut sites, &[], unstamped(), 0);
+    receive(&mut sites, &[], with_data(), 0);
     sites
 }
 
-/// A heartbeat of release 0.2.0.
-fn unstamped() -> Heartbeat {
+fn with_data() -> Heartbeat {
     Heartbeat { position: Some(HistoryPosition { epoch: 1, last: Zxid::ZERO }), ..Heartbeat::default() }
 }
 
@@ -27,7 +26,7 @@ fn echoing(run: u64, ms: u64, valid_ms: u64) -> Heartbeat {
         valid_for: Duration::from_millis(valid_ms),
         other_site: OtherSite::Unknown,
     };
-    Heartbeat { evidence: Some(evidence), floor: (valid_ms > 0).then_some(Zxid::ZERO), ..unstamped() }
+    Heartbeat { evidence, floor: (valid_ms > 0).then_some(Zxid::ZERO), ..with_data() }
 }
 
 /// Delivers a heartbeat from each of the `senders`, and returns whether the generation is then confirmed.
@@ -35,7 +34,7 @@ fn receive(sites: &mut Sites, senders: &[i64], heartbeat: Heartbeat, ms: u64) ->
     let now = Instant::from_millis(ms);
     sites.expire(now);
     senders.iter().for_each(|from| sites.handle_heartbeat(ServerId(*from), heartbeat, now));
-    sites.update(unstamped(), now);
+    sites.update(with_data(), now);
     sites.advance(now);
     sites.is_confirmed()
 }
@@ -63,11 +62,11 @@ fn contact_within_the_site_extends_a_confirmation_but_does_not_revive_it() {
 }
 
 #[test]
-fn heartbeats_without_stamps_confirm_unless_they_follow_a_stall() {
-    let heartbeat = Heartbeat { floor: Some(Zxid::ZERO), ..unstamped() };
+fn a_heartbeat_without_an_echo_confirms_nothing() {
+    let mut heartbeat = echoing(RUN, 100, STANDBY_ANSWER_MS);
+    heartbeat.evidence.echo = None;
     for senders in [&[4, 5][..], &[2]] {
-        assert!(receive(&mut member(1), senders, heartbeat, 100));
-        assert!(!receive(&mut member(1), senders, heartbeat, 60_000));
+        assert!(!receive(&mut member(1), senders, heartbeat, 100));
     }
 }
 

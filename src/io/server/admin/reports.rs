@@ -125,7 +125,7 @@ pub(crate) fn status(context: &AdminContext) -> MemberReport {
             .map(|learner| (learner.server.0.cast_unsigned(), learner.acked.0))
             .collect(),
         problems: context.problems(),
-        pending_keys: Some(context.pending_keys()),
+        pending_keys: context.pending_keys(),
     }
 }
 

@@ -29,7 +29,6 @@ check_data() {
 }
 
 # ZooKeeper does not start on the files of an interrupted synchronization, but can fetch the tree if the others serve.
-# A release without this check prints no verdict.
 prepare_data_for_zookeeper() {
     local data logs obstacle
     { read -r data && read -r logs; } < <(directories)
@@ -67,9 +66,8 @@ has_same_tree() {
 }
 
 verify_tree() {
-    if ! can_adopt; then
-        say "warning: The installed release cannot compare the members' trees."
-    elif waiting_for "the members to report the same tree" && ! retry_login "$GUARD_SECONDS" has_same_tree; then
+    waiting_for "the members to report the same tree"
+    if ! retry_login "$GUARD_SECONDS" has_same_tree; then
         say "The tree of $HOST differs from that of the others. See damaged-members.md." \
             "$(sort -un "$folder/trees" | awk '{ print "member " $1 " has " $2 " znodes" }')"
         return 1

@@ -3,6 +3,7 @@
 
 # The files that this host would have, under their full paths.
 DRAFT_ROOT=$folder/draft
+NO_DRAFT="the edited install.sh lacks --draft. Save your changes, and delete that file from the setup directory"
 
 write_draft() {
     local name
@@ -137,9 +138,9 @@ discard_previous_keytab() {
 test_ids() {
     local report status unchecked="It was not checked whether clients keep their ids"
     grep -q '^Restart needed' "$folder/installed" && has_server_lines || return 0
-    if [[ $(oxkeeper check --help) != *--ids-after* ]] || ! write_draft; then
+    if ! write_draft; then
         ! grep -qE '^(jaas\.|kerberos\.keytab=)' <<< "$(read_settings)" ||
-            warn_at_end "$unchecked, which needs release 0.6.0 on the members and its install.sh."
+            warn_at_end "$unchecked, because $NO_DRAFT."
         return 0
     fi
     waiting_for "the comparison of the clients' ids"
@@ -157,8 +158,8 @@ test_ids() {
 compare_with_clients() {
     local pid unchecked="It was not checked which settings change, and whether the connected clients can stay"
     grep -q '^would change' "$folder/installed" && has_server_lines || return 0
-    if [[ $(oxkeeper check --help) != *--changes-to* ]] || ! write_draft; then
-        warn_at_end "$unchecked, which needs release 0.7.0 on the members and its install.sh."
+    if ! write_draft; then
+        warn_at_end "$unchecked, because $NO_DRAFT."
         return 0
     fi
     waiting_for "the comparison with the connected clients"

@@ -125,7 +125,7 @@ plan() {
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi
-    if has oxkeeper && can_adopt && is_serving; then verify_tree || exit 1; fi
+    if has oxkeeper && is_serving; then verify_tree || exit 1; fi
     kept=$(active_units "$ZOOKEEPER_UNIT" RequiredBy ConsistsOf | sort -u | paste -sd' ' -)
     reply_plan "$need" "replace ZooKeeper with Oxkeeper, using $CONFIG${kept:+; keep $kept running}"
 }
@@ -184,7 +184,6 @@ describe() {
             "If it is lost or outdated, add -e oxkeeper_force=true, and never apply the old one again." \
             "A new directory lacks the key of any CA that setup has generated, so it cannot renew those certificates."
     fi
-    can_adopt || fail "The installed release cannot describe a member. Run the playbook upgrade, and then this one again."
     oxkeeper setup --describe "$CONFIG" --out "$folder/description" >&2 && reply description "$(cat "$folder/description/member.json")"
 }
 

@@ -44,9 +44,6 @@ provide_package() {
     say "$($DRY_RUN && echo would install || echo installed) $(package_version)"
 }
 
-# Releases up to 0.3.0 can neither describe a member nor count its znodes.
-can_adopt() { [[ $(oxkeeper setup --describe 2>&1) != *'unexpected argument'* ]]; }
-
 # Copies the installed package, because package managers do not keep the file that it came from. The files in /etc are
 # left out, because the administrator may have edited or deleted them. They stay as they are when the copy is installed.
 save_package() (

@@ -128,8 +128,7 @@ other_addresses() {
         /^    }/ && field["id:"] != own && field["in_sync:"] == "true" { print field["address:"] }'
 }
 
-# The check needs a session, which this member cannot provide if a change has made it reject logins. Releases up to 0.5.0 pick
-# any member despite --server, so they may need several of the caller's attempts.
+# The check needs a session, which this member cannot provide if a change has made it reject logins.
 is_safe_to_stop() {
     local others
     ask_safe_to_stop && return
@@ -245,7 +244,6 @@ restart() {
     return 1
 }
 
-# Version 0.2.0 only receives a signal, and does not wait for the result.
 reload() {
     local begun=$SECONDS
     waiting_for "the server to reload its files"
@@ -255,7 +253,6 @@ reload() {
         journalctl --no-pager -o cat -n 8 --since "-$((SECONDS - begun + 1))s" -u oxkeeper | grep . >&2 || cat "$folder/output" >&2
         return 1
     fi
-    sleep 1
 }
 
 # Makes the server use files or a package that have been put back.

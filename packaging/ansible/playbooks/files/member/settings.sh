@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# settings.sh: the settings of CONFIG, as the server reads them. This uses only output that release 0.4.0 has too.
+# settings.sh: the settings of CONFIG, as the server reads them. This uses only output that release 0.7.0 has too.
 
 # read_settings [OPTION...]: prints KEY=VALUE for each setting that is in effect, whether it comes from zoo.cfg, java.env or
 # the unit. The JAAS file adds jaas.SECTION.module, .principal and .keytab. Fails if the binary reports no setting.

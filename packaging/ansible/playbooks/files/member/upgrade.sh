@@ -43,13 +43,6 @@ plan() {
     fi
 }
 
-# Releases before 0.2.0 have no backup timer.
-keeps_backups() {
-    [ ! -L /etc/systemd/system/timers.target.wants/oxkeeper-backup.timer ] ||
-        [ -e /etc/systemd/system/timers.target.wants/oxkeeper-backup.timer ] ||
-        { say "This package has no backup timer. Schedule backups with cron, and disable oxkeeper-backup.timer."; return 1; }
-}
-
 accepts_configuration() {
     local report
     report=$(oxkeeper check "$CONFIG" 2>&1) && return
@@ -69,7 +62,7 @@ change() {
         reply changed true
         save_package || { end_change; fail "The installed package could not be saved, so $HOST was not changed."; }
         # The installation can take long enough for another member to fail.
-        { install_package && accepts_configuration && keeps_backups && may_stop; } || give_up restore_package
+        { install_package && accepts_configuration && may_stop; } || give_up restore_package
     else
         accepts_configuration || fail "$HOST would not start again, so it was not restarted."
         begin_change

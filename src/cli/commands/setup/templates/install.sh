@@ -513,9 +513,8 @@ write_draft() {
 
 keep_installed() { [ -e "$new/$1" ] || [ ! -e "$old/$1" ] || cp "$old/$1" "$new"; }
 
-# Fails if this member could not talk to the others with the new files. Releases up to 0.3.0 cannot tell.
+# Fails if this member could not talk to the others with the new files.
 protect_connections() {
-    oxkeeper check --help | grep -e --rolling-to > /dev/null || return 0
     write_draft "$work/draft"
     report=$(oxkeeper check "$config" --rolling-to "$work/draft" 2>&1) || fail "nothing was installed:
 $report"
@@ -570,7 +569,7 @@ done
 
 cd "$(dirname "$0")"
 [ "$(id -u)" = 0 ] || fail "run this as root"
-oxkeeper setup --help 2> /dev/null | grep -e --session-secret > /dev/null || fail "install or upgrade the Oxkeeper package first"
+command -v oxkeeper > /dev/null || fail "install the Oxkeeper package first"
 if $certificates; then
     [ -s server.crt ] || fail "server.crt is missing: have server.csr signed, and run oxkeeper setup --import"
     [ -s ca.pem ] || fail "ca.pem is missing: name the certificate of your authority with oxkeeper setup --ca"

@@ -105,7 +105,7 @@ impl Endpoint {
     pub(super) async fn pending_keys(&self, member: &ConfiguredMember) -> Vec<String> {
         let answer = self.ask_status(member).await.unwrap_or_default();
         let Ok(ConsoleResponse::Status(report)) = serde_json::from_slice(&answer) else { return Vec::new() };
-        report.into_pending_keys()
+        report.pending_keys
     }
 
     async fn ask_status(&self, member: &ConfiguredMember) -> Result<Vec<u8>, HandshakeError> {
