@@ -37,8 +37,8 @@ mixed() { # mixed DEB
     done
     for n in 1 2 3; do
         mkdir "$work/$n" && echo $n > "$work/$n/myid"
-        printf '%s\n' "dataDir=$work/$n" initLimit=20 syncLimit=10 admin.enableServer=false forceSnapshotSync=true "$members" \
-            > "$work/$n/zoo.cfg"
+        printf '%s\n' "dataDir=$work/$n" initLimit=20 syncLimit=10 admin.enableServer=false forceSnapshotSync=true emptyMemberWait=0 \
+            "$members" > "$work/$n/zoo.cfg"
     done
     serve 3; serve 1
     holds "mixed: $ARCH leads" becomes 3 leader

@@ -107,6 +107,7 @@ fn a_member_can_delay_readiness_until_it_has_a_quorum() {
             .cfg(&format!("server.1=127.0.0.1:{quorum}:{election}"))
             .cfg(&format!("server.2=127.0.0.1:{quorum2}:{election2}"))
             .cfg(&format!("server.3=127.0.0.1:{quorum3}:{election3}"))
+            .cfg("emptyMemberWait=0")
             .cfg(&format!("systemd.readyWhen={when}"));
         Server::launch(Kind::Oxkeeper, &spec).expect("a member")
     };

@@ -29,7 +29,7 @@ pub fn scripted(plan: &mut Plan, faults: Vec<Fault>) {
 
 /// A standalone server grows into an ensemble of three. Messages from one of the new members are blocked for
 /// the first three seconds. The original server crashes during that time and, in some seeds, stays down for
-/// longer than the empty members wait for it.
+/// longer than `initLimit`.
 pub fn growth(plan: &mut Plan) {
     let late = 1 + plan.seed as usize % 2;
     let faults = vec![
@@ -61,11 +61,18 @@ pub fn emptied_majority(plan: &mut Plan) {
     scripted(plan, vec![Fault { at: 15 * SECOND, lasts: unheard, what: FaultKind::WipeMajority }]);
 }
 
-/// All disks but one are emptied, and the member that has the data starts only after the others have formed a
-/// new ensemble.
+/// Like [`emptied_majority`], but the member that has the data is not heard for longer than `initLimit`.
+pub fn awaited_last_copy(plan: &mut Plan) {
+    let unheard = plan.shape.ticks.init_time() + (3 + plan.seed % 4) * SECOND;
+    scripted(plan, vec![Fault { at: 8 * SECOND, lasts: unheard, what: FaultKind::WipeMajority }]);
+}
+
+/// All disks but one are emptied, and the member that has the data starts only after `emptyMemberWait` has let the
+/// others form a new ensemble.
 pub fn abandoned_last_copy(plan: &mut Plan) {
     let delay = (12 + plan.seed % 4) * SECOND;
     scripted(plan, vec![Fault { at: 8 * SECOND, lasts: delay, what: FaultKind::LastCopyStartsLate }]);
+    plan.shape.limits_empty_wait = true;
     plan.shape.epoch_end = None;
 }
 
@@ -124,7 +131,7 @@ fn a_standalone_server_grows_without_losing_its_data() {
 
 #[test]
 fn the_last_copy_survives_the_loss_of_all_other_disks() {
-    run_each(&[emptied_majority]);
+    run_each(&[emptied_majority, awaited_last_copy]);
 }
 
 #[test]

@@ -138,6 +138,8 @@ pub struct Shape {
     /// wait for unresponsive voters, and members regularly write their sync marks and their committed zxid to
     /// disk.
     pub guards_data: bool,
+    /// Whether `emptyMemberWait` is set to `initLimit` ticks, instead of being unlimited.
+    pub limits_empty_wait: bool,
     /// Whether members dial each other as they do in production (`world/channels.rs`, `world/dials.rs`). If
     /// false, any two running members immediately have an election connection, and dialling a quorum port is
     /// a single attempt.
@@ -241,6 +243,7 @@ impl Shape {
             grows: false,
             separate_log_dir: false,
             guards_data: false,
+            limits_empty_wait: false,
             dials: seed % 7 == 5,
             silent_address: (seed % 28 == 26).then_some((seed / 28 % 2) as usize),
             tcp_backoff: false,

@@ -20,7 +20,7 @@ use crate::holding::{
     changes_of_leader, clients_leave_delayed_writes, clients_move_before_an_election, followers_rejoin,
     minority_with_longer_log,
 };
-use crate::last_copy::{emptied_majority, growth, lost_log_disk, old_damage};
+use crate::last_copy::{awaited_last_copy, emptied_majority, growth, lost_log_disk, old_damage};
 use crate::mistakes::{self, Mistake};
 use crate::outages;
 use crate::plan::Plan;
@@ -385,6 +385,13 @@ pub const ALL: &[Scenario] = &[
         0,
     )
     .shaped(emptied_majority),
+    row(
+        "empty members give up on the member with the data",
+        "empty-members-time-out",
+        &["I1", "I2", "I3", "I14"],
+        0,
+    )
+    .shaped(awaited_last_copy),
     row("the member with the data sleeps in its redial back-off", "call-back-waits", &["I2", "I3", "I14"], 0)
         .shaped(last_copy_sleeps_unawaited),
     row("the last copy is given up for a leader that lacks it", "lacking-leader-followed", &["I2", "I8"], 0)

@@ -96,8 +96,8 @@ pub struct MemberConfig {
     /// votes.
     pub self_repair: bool,
     /// `emptyMemberWait`: how long an empty member waits for unresponsive voters before it votes for a new
-    /// ensemble.
-    pub empty_wait: Duration,
+    /// ensemble. If this is `None`, it waits until every voter has answered or the operator ends the wait.
+    pub empty_wait: Option<Duration>,
     /// Whether the highest committed zxid is recorded on disk, so that it is still known after a restart.
     pub record_commits: bool,
     /// `electionHoldMs`: the maximum time for which client connections stay open while there is no leader.
@@ -146,7 +146,7 @@ impl MemberConfig {
             multi_address: false,
             standalone_enabled: true,
             self_repair: false,
-            empty_wait: Duration::ZERO,
+            empty_wait: None,
             record_commits: true,
             election_hold: Duration::from_secs(5),
             seed,
@@ -207,7 +207,7 @@ impl MemberConfig {
             standalone_enabled: quorum.standalone_enabled,
             self_repair: MemberConfig::can_self_repair(settings, me),
             election_hold: millis(quorum.election_hold_ms),
-            empty_wait: quorum.empty_member_wait.map_or(replica.tick * quorum.init_limit, millis),
+            empty_wait: quorum.empty_member_wait.map(millis),
             ..MemberConfig::new(me, quorum.ensemble.clone(), replica, seed)
         }
     }

@@ -214,6 +214,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("emptied-disk-trusted", "a member whose disk was wiped votes (ZOOKEEPER-2325)"),
     ("damaged-member-votes", "a member with damaged files votes before it has synchronized with a leader"),
     ("emptied-member-votes", "a member whose disk was wiped votes although others have transactions"),
+    ("empty-members-time-out", "empty members stop waiting for an absent voter after initLimit"),
     ("empty-members-elect", "empty members start a new ensemble without waiting for the other voters"),
     ("standalone-data-ignored", "the data of a former standalone server do not count as history"),
     ("last-copy-unelected", "empty members never vote for the only member that has data"),

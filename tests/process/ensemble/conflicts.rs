@@ -144,6 +144,30 @@ fn with_one_survivor() -> Group {
     group
 }
 
+#[test]
+fn empty_members_name_the_absent_voter_and_serve_without_it_only_on_command() {
+    let _turn = run_beside_others();
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines = ["preAllocSize=64", "tickTime=400", "initLimit=10"].map(str::to_owned).to_vec();
+    let mut group = Group::new(&plan).unwrap();
+    (1..=2).for_each(|id| group.launch(id).unwrap());
+    let names_remedy =
+        |text: &str| text.contains("waits for server.3,") && text.contains("resolve --keep local");
+    for id in 1..=2 {
+        wait_until(&mut group, "the log names the absent voter", |group| {
+            names_remedy(&group.member(id).log())
+        });
+        let shown = run(&mut group, id, &["status"], 1);
+        assert!(names_remedy(&shown), "{shown}");
+    }
+    for id in 1..=2 {
+        group.member(id).stop();
+        assert!(run(&mut group, id, &["resolve", "--keep", "local"], 0).contains("an empty tree"));
+    }
+    start_replacements(&mut group);
+    group.join(3).unwrap();
+}
+
 fn start_replacements(group: &mut Group) {
     (1..=2).for_each(|id| group.launch(id).unwrap());
     (1..=2).for_each(|id| _ = group.member(id).wait_serving(SETTLE).unwrap());

@@ -114,6 +114,8 @@ impl Site {
             "tickTime=500".to_owned(),
             "initLimit=40".to_owned(),
             "syncLimit=20".to_owned(),
+            // The intruders use the third member's id, so the other two begin without it.
+            "emptyMemberWait=0".to_owned(),
             "quorumCnxnTimeoutMs=20000".to_owned(),
             format!("dataDir={}", home.join("data").display()),
             format!("clientPort={port}"),

@@ -49,8 +49,11 @@ pub(super) fn settings(plan: &Plan) -> Settings {
 /// Applies the deviations from a server's defaults that the shape asks for.
 fn vary(shape: &Shape, who: MemberIndex, config: &mut MemberConfig) {
     shape.liveness.configure(who, config);
+    if shape.limits_empty_wait {
+        config.empty_wait = Some(config.tick * config.init_limit);
+    }
     if !shape.guards_data {
-        config.empty_wait = Duration::ZERO;
+        config.empty_wait = Some(Duration::ZERO);
         config.record_commits = false;
     }
     if !shape.holds_clients {

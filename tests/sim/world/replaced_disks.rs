@@ -1,7 +1,7 @@
 //! Faults in which all disks but one are replaced, and the member with the data starts either before the
 //! others or much later.
 //!
-//! If it starts much later, the empty members are right to form a new ensemble. From then on there are two
+//! If it starts much later, `emptyMemberWait` lets the empty members form a new ensemble. From then on there are two
 //! histories, so the run continues without clients and has no liveness phase. It checks only that the member
 //! keeps the last copy of the old history, and that the new ensemble keeps serving without it.
 

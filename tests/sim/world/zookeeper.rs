@@ -14,7 +14,7 @@ pub(super) fn configure(config: &mut MemberConfig) {
     config.peer_silence = None;
     config.ping_interval = config.tick / 2;
     config.election_hold = Duration::ZERO;
-    config.empty_wait = Duration::ZERO;
+    config.empty_wait = Some(Duration::ZERO);
     config.record_commits = false;
 }
 

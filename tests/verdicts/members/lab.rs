@@ -31,8 +31,7 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const GLANCE: Duration = Duration::from_secs(6);
 
 /// A busy machine must not cause an election.
-const SETTINGS: [&str; 4] =
-    ["syncLimit=120", "peerSilenceMs=20000", "preAllocSize=64", "emptyMemberWait=60000"];
+const SETTINGS: [&str; 3] = ["syncLimit=120", "peerSilenceMs=20000", "preAllocSize=64"];
 
 /// The result of a command.
 pub struct Answer {

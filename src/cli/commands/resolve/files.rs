@@ -86,7 +86,7 @@ impl Condition {
                 );
             }
             Condition::Unconfirmed { last: Zxid::ZERO } | Condition::Shortened { last: Zxid::ZERO, .. } => {
-                "stops waiting for absent voters, and fetches the data of the running ones; the writes that only \
+                "stops waiting for absent voters, and fetches the data of the running ones, if they have any; the writes that only \
                  the absent voters have are then lost"
             }
             Condition::Unconfirmed { .. } | Condition::Shortened { .. } => {
@@ -133,6 +133,9 @@ impl Condition {
             "Start this member. It votes for the best history among the voters that it can reach. If other \
              members are waiting too, run the same command on them."
         );
+        if let Condition::Unconfirmed { last: Zxid::ZERO } = self {
+            println!("If none of them has data, they begin to serve an empty tree after initLimit ticks.");
+        }
         Ok(())
     }
 }

@@ -64,7 +64,7 @@ table! {
                  in ZooKeeper, which requires peerSilenceMs=0 on all members. See failover.md.";
         EMPTY_MEMBER_WAIT: i64 =
             "emptyMemberWait" "zookeeper.emptyMemberWait" ANY_INT, "-1" "ms" WORKS, oxkeeper_only, "How long a member without data waits for unresponsive voters before it votes to form a \
-                 new, empty ensemble. -1 means initLimit ticks.";
+                 new, empty ensemble. With -1, it waits until every voter has started.";
         SHUTDOWN_DRAIN_MS: i64 =
             "shutdownDrainMs" "zookeeper.shutdownDrainMs" int(0, crate::limits::DRAIN_MAX_MS as i64), "5000" "ms" WORKS, oxkeeper_only, "At shutdown, a member closes its client connections gradually over at most \
                  this period. 0 closes them all at once.";

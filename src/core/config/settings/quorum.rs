@@ -61,7 +61,7 @@ pub struct QuorumSettings {
     pub peer_silence: Option<u32>,
     /// `sessionLeases`.
     pub session_leases: bool,
-    /// `emptyMemberWait` in milliseconds, or `None` to wait for `initLimit` ticks.
+    /// `emptyMemberWait` in milliseconds, or `None` to wait for every voter.
     pub empty_member_wait: Option<u32>,
     /// `shutdownDrainMs`.
     pub shutdown_drain: Duration,

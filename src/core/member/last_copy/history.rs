@@ -31,7 +31,7 @@
 //! complete. Otherwise a transaction is lost only if every member that still has it stays unreachable for the whole
 //! wait.
 
-use super::survey::{SurveyOutcome, VoterSurvey};
+use super::survey::{SurveyOutcome, SurveyWait, VoterSurvey};
 use crate::lineage::Doubt;
 use crate::member::config::Integrity;
 use crate::replica::TreeSource;
@@ -70,17 +70,17 @@ pub(crate) enum HistoryState {
 impl HistoryState {
     /// Returns the state after recovery.
     ///
-    /// An empty member waits for unresponsive voters until `wait_until`. If `wait_until` is `None`, the
+    /// `wait` determines for how long an empty member waits for unresponsive voters. If it is `None`, the
     /// member skips the survey and votes immediately, as a ZooKeeper server does. `doubt` applies to
     /// [`Integrity::Doubtful`].
     pub(crate) fn from_recovery(
         integrity: Integrity,
         doubt: Option<Doubt>,
         promises: &DurableState,
-        wait_until: Option<Instant>,
+        wait: Option<SurveyWait>,
     ) -> HistoryState {
         let is_empty = *promises.last_zxid.get() == Zxid::ZERO && *promises.current_epoch.get() == 0;
-        match (integrity, wait_until) {
+        match (integrity, wait) {
             (Integrity::Damaged, _) => HistoryState::Damaged,
             (Integrity::Missing, _) => HistoryState::Missing,
             // The log has transactions of an ensemble, but `currentEpoch` was never written, so the first
@@ -91,8 +91,8 @@ impl HistoryState {
             (Integrity::Doubtful, _) => HistoryState::Suspect { doubt, trust_at: None },
             (Integrity::Diverged, _) if mutant::on("wrong-tree-trusted") => HistoryState::Trusted,
             (Integrity::Diverged, _) => HistoryState::Diverged,
-            (Integrity::Intact, Some(until)) if is_empty => {
-                HistoryState::Empty(VoterSurvey::new(until, *promises.accepted_epoch.get()))
+            (Integrity::Intact, Some(wait)) if is_empty => {
+                HistoryState::Empty(VoterSurvey::new(wait, *promises.accepted_epoch.get()))
             }
             (Integrity::Intact, _) => HistoryState::Trusted,
         }

@@ -25,6 +25,7 @@ pub(super) use committed::{LeaderVerdict, SyncOffer};
 pub(super) use decision::Situation;
 pub(super) use guard::HistoryGuard;
 pub(super) use history::HistoryState;
+pub(super) use survey::SurveyWait;
 pub use warning::Abstention;
 pub use warning::LastCopyWarning;
 pub(crate) use warning::{EpochWait, LeaderRefusal};

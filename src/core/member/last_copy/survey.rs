@@ -4,9 +4,11 @@
 //! the election notifications of the other voters, and applies these rules:
 //!
 //! 1. If every voter has answered and none has data, the member votes normally. This creates a new ensemble.
-//! 2. If no voter with data has answered within `emptyMemberWait`, the member also votes normally, and logs a
-//!    warning that lists the voters that did not answer. This rule does not apply once the member has seen data or
-//!    a nonzero epoch, in its own files or at any other member.
+//! 2. An absent voter may have the only copy of the data, so the member waits for it indefinitely. It votes normally
+//!    without that voter, and logs a warning, only if the operator has said so:
+//!    * If `emptyMemberWait` is set, the wait ends after that time. This does not apply once the member has seen
+//!      data or a nonzero epoch, in its own files or at any other member.
+//!    * After `oxkeeper resolve`, it ends when the running voters have had time to answer.
 //! 3. If every voter has answered and those with data do not form a quorum, the member votes for the most
 //!    recent copy, and logs a warning.
 //! 4. Otherwise, the member keeps abstaining, and joins the leader that the others elect.
@@ -39,6 +41,16 @@ pub(crate) enum SurveyOutcome {
     Supporting(Vote),
 }
 
+/// For how long a member without data waits for unresponsive voters.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SurveyWait {
+    /// `emptyMemberWait` ends at this time.
+    Until(Instant),
+    /// Only the operator can end the wait. Even then it lasts until `grace_until`, so that a running voter with data
+    /// is heard first.
+    ForAll { grace_until: Instant },
+}
+
 /// What a member without data has learned about the data of the other voters.
 #[derive(Debug)]
 pub(crate) struct VoterSurvey {
@@ -46,8 +58,10 @@ pub(crate) struct VoterSurvey {
     claims: BTreeMap<ServerId, ElectionClaim>,
     /// The Oxkeeper voters whose latest notification is a vote for a new ensemble.
     founders: BTreeSet<ServerId>,
-    /// The end of the wait for unresponsive voters, or `None` once it has passed.
+    /// The earliest end of the wait for unresponsive voters, or `None` once it has passed.
     wait_until: Option<Instant>,
+    /// Whether the wait ends at that time without an operator's decision.
+    times_out: bool,
     /// Whether any member has been seen with data or an epoch. This stays set when it disconnects, so that
     /// the end of the wait cannot create a new, empty ensemble.
     knows_of_data: bool,
@@ -55,9 +69,11 @@ pub(crate) struct VoterSurvey {
 }
 
 impl VoterSurvey {
-    pub(crate) fn new(wait_until: Instant, accepted_epoch: u32) -> VoterSurvey {
+    pub(crate) fn new(wait: SurveyWait, accepted_epoch: u32) -> VoterSurvey {
+        let (SurveyWait::Until(until) | SurveyWait::ForAll { grace_until: until }) = wait;
         VoterSurvey {
-            wait_until: Some(wait_until),
+            wait_until: Some(until),
+            times_out: matches!(wait, SurveyWait::Until(_)) || mutant::on("empty-members-time-out"),
             knows_of_data: accepted_epoch > 0,
             ..VoterSurvey::for_existing_ensemble()
         }
@@ -69,6 +85,7 @@ impl VoterSurvey {
             claims: BTreeMap::new(),
             founders: BTreeSet::new(),
             wait_until: None,
+            times_out: false,
             knows_of_data: true,
             outcome: SurveyOutcome::Waiting,
         }
@@ -80,6 +97,18 @@ impl VoterSurvey {
 
     pub(crate) fn knows_of_data(&self) -> bool {
         self.knows_of_data
+    }
+
+    /// Returns the voters whose silence keeps this member from voting.
+    pub(crate) fn awaited_voters(&self, me: ServerId, quorums: &Quorums) -> BTreeSet<ServerId> {
+        let is_waiting = self.outcome == SurveyOutcome::Waiting && quorums.is_voter(me);
+        if is_waiting { self.silent_voters(me, quorums) } else { BTreeSet::new() }
+    }
+
+    fn silent_voters(&self, me: ServerId, quorums: &Quorums) -> BTreeSet<ServerId> {
+        let mut silent = quorums.voters();
+        silent.retain(|voter| *voter != me && !self.claims.contains_key(voter));
+        silent
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
@@ -149,14 +178,13 @@ impl VoterSurvey {
         let wait_ends = self.wait_until.take_if(|until| now >= *until).is_some();
         // A reconfiguration may have removed a voter.
         self.claims.retain(|voter, _| quorums.is_voter(*voter));
-        let mut silent = quorums.voters();
-        silent.retain(|voter| *voter != me && !self.claims.contains_key(voter));
+        let silent = self.silent_voters(me, quorums);
         let before = self.outcome;
         self.outcome = self.next_outcome(me, quorums, silent.is_empty(), is_wait_waived);
         match self.outcome {
             // A non-voter has no influence on the election, so there is nothing to warn about.
             _ if !quorums.is_voter(me) => None,
-            SurveyOutcome::Waiting if wait_ends && !silent.is_empty() => {
+            SurveyOutcome::Waiting if wait_ends && self.knows_of_data && !silent.is_empty() => {
                 Some(LastCopyWarning::WaitsForVoters(silent))
             }
             // The remaining warnings are logged only when the outcome changes.
@@ -194,10 +222,12 @@ impl VoterSurvey {
             // Rules 1 and 2. If every voter has answered, it is certain that no voter has data. The end of
             // the wait gives no such certainty, so it is accepted only if no voter has ever been seen with
             // data.
-            let has_waited = self.wait_until.is_none()
-                || self.outcome == SurveyOutcome::Founding
-                || mutant::on("empty-members-elect");
-            let is_new = heard_all || (has_waited && (!self.knows_of_data || is_wait_waived));
+            let may_end = is_wait_waived || (self.times_out && !self.knows_of_data);
+            // A voter that has answered was empty, even if it has disconnected since.
+            let was_new = self.outcome == SurveyOutcome::Founding || mutant::on("empty-members-elect");
+            let is_new = heard_all
+                || (may_end && self.wait_until.is_none())
+                || (was_new && (!self.knows_of_data || is_wait_waived));
             Rule::EmptyMemberWaits.mark_if(!is_new);
             return if is_new { SurveyOutcome::Founding } else { SurveyOutcome::Waiting };
         }

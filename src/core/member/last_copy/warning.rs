@@ -32,7 +32,7 @@ pub struct EpochWait {
 pub enum LastCopyWarning {
     /// An empty member votes for a new ensemble although these voters have not answered.
     #[error(
-        "this member has no data and votes for a new, empty ensemble: no answer from {} within emptyMemberWait",
+        "this member has no data and votes for a new, empty ensemble: no answer from {}, and emptyMemberWait or oxkeeper resolve has ended the wait",
         list(.0)
     )]
     NewEnsemble(BTreeSet<ServerId>),
@@ -99,6 +99,14 @@ pub enum Abstention {
         list(.0)
     )]
     AwaitsVoters(BTreeSet<ServerId>),
+    /// The member is empty, and so are all voters that it has heard.
+    #[error(
+        "it has no data, and waits for {}, which may have some. Start every voter, because a new ensemble needs all \
+         of them once. If you cannot, and you want an empty tree, stop the waiting members and run oxkeeper resolve \
+         --keep local on each. To limit this wait in a script, add emptyMemberWait=20000 to zoo.cfg",
+        list(.0)
+    )]
+    AwaitsFounders(BTreeSet<ServerId>),
     #[error(
         "it waits for {}, whose unreadable files may have transactions that it lacks. Run oxkeeper resolve there",
         list(.0)

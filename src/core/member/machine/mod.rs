@@ -21,7 +21,7 @@ use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
 use super::electing::Electing;
 use super::io::{MemberInput, MemberOutput};
-use super::last_copy::{Abstention, HistoryGuard, HistoryState};
+use super::last_copy::{Abstention, HistoryGuard, HistoryState, SurveyWait};
 use super::leading::Leading;
 use super::learning::{Learning, MasterSelector};
 use super::links::{MemberOutbox, SyncSource};
@@ -105,11 +105,14 @@ impl Member {
         let end = *promises.last_zxid.get();
         let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();
-        let survey_until = config.self_repair.then(|| now.mono + config.empty_wait);
+        let timing = Timing::new(&config);
+        let wait = config.self_repair.then(|| match config.empty_wait {
+            Some(wait) => SurveyWait::Until(now.mono + wait),
+            None => SurveyWait::ForAll { grace_until: now.mono + timing.init_timeout },
+        });
         let doubt =
             divergence.is_none().then(|| lineage.previous_last().map_or(Doubt::Tail, |_| Doubt::Shortened));
-        let state = HistoryState::from_recovery(integrity, doubt, &promises, survey_until);
-        let timing = Timing::new(&config);
+        let state = HistoryState::from_recovery(integrity, doubt, &promises, wait);
         let mut cx = MemberContext {
             replica: Replica::member(config.replica.clone(), recovered, now, observer),
             election: Election::new(config.election(), membership.quorums()),
@@ -404,9 +407,15 @@ impl Member {
         if let Some(wait) = self.cx.history.epoch_wait().filter(|wait| has_quorum(wait.leader)) {
             return Some(Abstention::EpochAhead(wait));
         }
-        let is_new = matches!(self.cx.history.state(), HistoryState::Empty(_)) && !self.needs_repair();
-        if is_new || !matches!(self.phase, MemberPhase::Electing(_)) {
+        if !matches!(self.phase, MemberPhase::Electing(_)) {
             return None;
+        }
+        if let HistoryState::Empty(survey) = self.cx.history.state()
+            && !survey.knows_of_data()
+        {
+            let awaited = survey.awaited_voters(self.cx.config.me, &self.cx.membership.quorums());
+            let needs_operator = !awaited.is_empty() && !self.cx.history.lineage().is_wait_waived();
+            return needs_operator.then_some(Abstention::AwaitsFounders(awaited));
         }
         let rivals = self.cx.history.voters().rivals();
         self.cx.situation().decide().err().or((!rivals.is_empty()).then_some(Abstention::Conflict(rivals)))

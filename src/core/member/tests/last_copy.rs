@@ -10,14 +10,15 @@ use crate::storage::{Dirs, StorageRules};
 
 const WAIT_MS: u64 = 10_000;
 
+/// Also sets `emptyMemberWait`, so that empty members can form an ensemble that the last copy has to withstand.
 pub(super) fn as_in_production(config: &mut MemberConfig) {
     config.self_repair = true;
-    config.empty_wait = Duration::from_millis(WAIT_MS);
+    config.empty_wait = Some(Duration::from_millis(WAIT_MS));
     config.record_commits = true;
 }
 
 /// Returns a stopped ensemble in which `/kept` was created, and only member 1 still has its disk.
-fn only_one_disk_left(voters: i64) -> Cluster {
+pub(super) fn only_one_disk_left(voters: i64) -> Cluster {
     let mut cluster = Cluster::new(voters, as_in_production);
     cluster.elect();
     let mut client = cluster.connect(1);

@@ -83,7 +83,8 @@ pub(crate) struct Cluster {
     /// Whether only the first half of each snapshot arrives.
     pub stalls_snapshots: bool,
     next_accepted: u64,
-    adjust: fn(&mut MemberConfig),
+    /// Applied to the configuration of each member that starts.
+    pub adjust: fn(&mut MemberConfig),
 }
 
 impl Cluster {
