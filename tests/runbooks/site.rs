@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use crate::action::{Id, Layout, Members, Solo, quorum};
 use crate::files::{DATA_DIR, DATA_LOG_DIR};
 use crate::support::launcher::{Launcher, Purpose};
-use crate::support::{Spec, fourlw, ox, ports};
+use crate::support::{Spec, fourlw, ox, ports, process};
 use crate::{Result, zookeeper};
 
 pub const SETTINGS: &str = "tickTime=400\ninitLimit=10\nsyncLimit=10\nmaxSessionTimeout=30000\npreAllocSize=16\n\
@@ -198,6 +198,12 @@ impl Site {
             Product::Java => (zookeeper::jvm()?.serve_command(&[], &[], &config), zookeeper::SETTINGS),
         };
         fs::write(&config, self.zoo_cfg(id, solo) + settings)?;
+        if product == Product::Oxkeeper && solo == Some(Solo::Standalone) {
+            // The operator runs the command that a former member prints. It fails only if there is no directory yet.
+            let mut resolve = ox::command(&["resolve", "--standalone", "--config"]);
+            resolve.arg(&config);
+            process::run(resolve, None, PROCESS_TIMEOUT)?;
+        }
         let mut launcher = Launcher::new(Purpose::Test, self.home(id).join("server.log"));
         launcher.start(command)?;
         self.servers.insert(id, Server { launcher, product });

@@ -30,6 +30,7 @@ pub mod interim;
 pub mod log;
 pub mod log_witness;
 pub mod mark;
+pub mod member_record;
 pub mod names;
 mod preserve;
 pub mod purge;

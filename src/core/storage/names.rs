@@ -45,6 +45,7 @@ pub(super) const COMMITTED: &str = "committed";
 pub(super) const RELEARN: &str = "relearn";
 pub(super) const IN_SYNC: &str = "in-sync";
 pub(super) const LAST_BACKUP: &str = "last-backup";
+pub(super) const MEMBER: &str = "member";
 pub const CONFIGURATION: &str = "configuration";
 pub const NEXT_CONFIGURATION: &str = "configuration.next";
 pub const SESSIONS: &str = "sessions";

@@ -65,6 +65,7 @@ use lifecycle::{systemd, warnings};
 pub fn run(mut settings: Settings, again: &mut dyn FnMut() -> ReloadedConfig) -> Result<(), ServerFailure> {
     ensemble::setup::load_fallback_config(&mut settings)?;
     start::validate(&settings)?;
+    ensemble::membership::refuse_standalone(&settings)?;
     let notify = Notify::from_environment().map(Arc::new);
     let manager = ServiceManager { notify, ready_with_quorum: settings.safety.ready_with_quorum };
     if fips::FIPS {

@@ -55,8 +55,9 @@ pub(super) fn run(group: &mut Group, id: u64, args: &[&str], expected: i32) -> S
 
 /// Lets one member get far ahead as a standalone server, and then kills all members.
 pub(super) fn run_standalone(group: &mut Group) {
+    group.member(STRAY).stop();
+    run(group, STRAY, &["resolve", "--standalone"], 0);
     let stray = &mut group.members[STRAY as usize - 1];
-    stray.stop();
     let lines = [&group.lines[..], &["standaloneEnabled=true".to_owned()]].concat();
     let config = stray.write_config(&group.site, &[stray.server_line()], &lines).unwrap();
     stray.launch(&group.site, &config).unwrap();
@@ -77,6 +78,35 @@ fn after_standalone_start() -> Group {
     );
     assert_history(&mut group, &[1, 2], "/ensemble0", "/stray0");
     group
+}
+
+#[test]
+fn a_member_without_server_lines_starts_only_after_the_command_that_it_prints() {
+    let _turn = run_beside_others();
+    let mut group = start();
+    assert!(run(&mut group, STRAY, &["resolve", "--standalone"], 1).contains("stop the server"));
+    let member = &mut group.members[STRAY as usize - 1];
+    member.stop();
+    let lines = [&group.lines[..], &["standaloneEnabled=true".to_owned()]].concat();
+    let config = member.write_config(&group.site, &[], &lines).unwrap();
+    let mut refusal = String::new();
+    for subcommand in ["check", "serve"] {
+        let mut command = ox::command(&[subcommand]);
+        command.arg(&config);
+        let status;
+        (status, refusal) = process::run(command, None, SETTLE).unwrap();
+        assert!(!status.success() && refusal.contains("restore the server.N lines"), "{refusal}");
+    }
+    let printed = refusal.lines().find_map(|line| line.split_once("run: oxkeeper ")).expect("a command").1;
+    let (status, output) =
+        process::run(ox::command(&printed.split(' ').collect::<Vec<_>>()), None, SETTLE).unwrap();
+    assert!(status.success(), "{output}");
+    for _ in 0..2 {
+        member.launch(&group.site, &config).unwrap();
+        let is_standalone = || member.ask("srvr").is_ok_and(|text| text.contains("Mode: standalone"));
+        assert!(wait::within(SETTLE, is_standalone), "{}", member.log());
+        member.stop();
+    }
 }
 
 #[test]

@@ -125,6 +125,9 @@ impl Round {
         }
         self.kill_all();
         self.configure(to)?;
+        if matches!(to, Size::Standalone) {
+            super::conflicts::run(&mut self.group, 1, &["resolve", "--standalone"], 0);
+        }
         self.start_and_verify(to.members())
     }
 

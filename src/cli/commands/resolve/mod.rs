@@ -5,6 +5,7 @@
 //! running it on each of those members.
 
 mod files;
+mod standalone;
 
 use crate::backup::offline::directory::{begin_chosen_epoch, next_epoch, refuse_if_in_use};
 use crate::backup::offline::staging::Staging;
@@ -29,12 +30,13 @@ const SHOWN_SPANS: usize = 8;
 const EXAMPLES: &str = "\
 Examples:
   oxkeeper resolve
-  oxkeeper resolve --keep other";
+  oxkeeper resolve --keep other
+  oxkeeper resolve --standalone --config /etc/oxkeeper/zoo.cfg";
 
 /// Show why its data keeps a member out of service, and choose the history to keep
 ///
-/// Without --keep, the command changes nothing, also works while the server is running, and exits with status
-/// 1 if histories conflict or the member has lost data. Stop the server before you use --keep.
+/// Without --keep or --standalone, the command changes nothing, also works while the server is running, and exits with status
+/// 1 if histories conflict or the member has lost data. Stop the server before you use either option.
 /// See damaged-members.md in the manual.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -47,6 +49,9 @@ pub(crate) struct ResolveArgs {
     /// With --keep other, move the data aside even if this member has recorded no conflict
     #[arg(long, requires = "keep")]
     force: bool,
+    /// Let this member of an ensemble start as a standalone server, with its present data
+    #[arg(long, conflicts_with = "keep")]
+    standalone: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -64,6 +69,9 @@ pub(crate) fn run(args: &ResolveArgs) -> ExitStatus {
 
 fn resolve(args: &ResolveArgs) -> Result<ExitStatus, CommandError> {
     let data = args.data.or_installed();
+    if args.standalone {
+        return standalone::allow(&data.prepare_replacement()?).map(|()| ExitStatus::Success);
+    }
     let dirs = if args.keep.is_some() { data.prepare_replacement() } else { data.dirs() }?;
     let disk = RealDisk::new();
     // A directory or a record that cannot be read must not look like the absence of a conflict.

@@ -14,6 +14,7 @@ use tracing::{error, info, warn};
 
 use super::figures::MemberMetrics;
 use super::learners::LearnerTracker;
+use super::membership;
 use super::store::{LogChunks, SnapshotChunks};
 use crate::config::quorum::Ensemble;
 use crate::disk::Disk;
@@ -29,7 +30,7 @@ use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::state::ServerState;
-use crate::storage::LogReader;
+use crate::storage::{Dirs, LogReader};
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.
 pub(crate) struct MemberIo<D: Disk> {
@@ -53,6 +54,7 @@ pub(crate) struct MemberIo<D: Disk> {
     /// Set if a configuration could not be saved in either location. The member must then not acknowledge
     /// that configuration, so the core loop treats the failure as fatal.
     pub save_error: Option<ConfigNotSaved>,
+    pub dirs: Dirs,
     /// Reads the transaction log, to send parts of it to learners.
     pub log: LogReader<D>,
     pub metrics: MemberMetrics,
@@ -130,6 +132,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         if active {
             info!(version = %format_args!("{:x}", ensemble.version), "a new ensemble configuration is active");
             self.status.set_ensemble(&ensemble);
+            membership::record(&self.dirs, &ensemble, self.status.me);
             // A proposed configuration stays relevant only if it is newer than the one that was just
             // committed.
             let newer = |next: &Arc<Ensemble>| next.version > ensemble.version;

@@ -15,6 +15,7 @@
 //! | [`store`] | moves snapshots and logs between peer connections and the disk |
 //! | [`figures`] | updates the metrics about the member's part in the ensemble |
 //! | [`learners`] | tracks the learners of this member, for the admin server |
+//! | [`membership`] | keeps a member from starting as a standalone server |
 //! | [`config_files`] | writes the configuration files after a reconfiguration |
 //! | [`kept_config`] | stores a configuration that could not be written next to zoo.cfg |
 //!
@@ -28,6 +29,7 @@ pub(crate) mod figures;
 pub(crate) mod io;
 pub(crate) mod kept_config;
 pub(crate) mod learners;
+pub(crate) mod membership;
 pub(crate) mod setup;
 pub(crate) mod state_machine;
 pub(crate) mod store;

@@ -13,6 +13,7 @@ use tracing::warn;
 use super::figures::MemberMetrics;
 use super::io::MemberIo;
 use super::learners::LearnerTracker;
+use super::membership;
 use super::state_machine::EnsembleMember;
 use super::store::MemberStore;
 use crate::config::{Settings, settings};
@@ -165,6 +166,7 @@ pub(crate) fn member(
         files: config_files(&settings.quorum, me),
         fallback: fallback_config(settings),
         save_error: None,
+        dirs: server.dirs.clone(),
         log: handles.log.clone(),
         metrics: MemberMetrics::new(Arc::clone(server.metrics), clock::mono()),
         learners: LearnerTracker::default(),
@@ -172,6 +174,7 @@ pub(crate) fn member(
         has_sites: !settings.quorum.second_site.is_empty(),
     };
     io.publish_membership();
+    membership::record(server.dirs, &settings.quorum.ensemble, me);
     let member = Member::new(config, start, clock::now(), server.observer);
     Ok(EnsembleMember { member, branch: handles.branch.clone(), io })
 }

@@ -21,6 +21,7 @@ use crate::net::peering::auth::PeerAuthError;
 use crate::os::disk::RealDisk;
 use crate::server::admin;
 use crate::server::auth::access;
+use crate::server::ensemble::membership;
 use crate::server::failure::ServerFailure;
 use crate::server::lifecycle::{session_secrets, warnings};
 use crate::server::telemetry::scrape::port;
@@ -34,6 +35,7 @@ use crate::storage::{Dirs, StorageRules};
 /// Must be called after `krb5.conf` has been selected.
 pub fn failures(settings: &Settings) -> Vec<ServerFailure> {
     let directories = refused_directories(settings).into_iter().chain(missing_audit_directory(settings));
+    let directories = directories.chain(membership::refuse_standalone(settings).err());
     let mut settings = settings.clone();
     // Setting up Kerberos creates a replay cache in `dataDir` if that directory exists. Point `dataDir` at a
     // directory that does not exist, so that nothing is written.

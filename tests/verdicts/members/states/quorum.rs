@@ -107,6 +107,8 @@ fn start_one_site(lab: &mut Lab) {
 fn write_alone(lab: &mut Lab) {
     kill(lab, &[SUBJECT]);
     edit(&lab.member(SUBJECT).config(), |text| text.replace("\nserver.", "\n#server."));
+    let answer = lab.run(SUBJECT, "resolve --standalone");
+    assert!(answer.is_success, "{}", answer.text);
     lab.restart(SUBJECT);
     assert!(lab.accepts_client(SUBJECT, PATIENCE) && lab.accepts_client(LEADER, PATIENCE));
     lab.stop(SUBJECT);
