@@ -8,7 +8,9 @@ use crate::auth::Providers;
 use crate::auth::enforce::Enforcement;
 use crate::auth::policy::AccessControl;
 use crate::config::Settings;
-use crate::limits::{APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, IDENTITIES, PARTS_AT_ONCE};
+use crate::limits::{
+    APPLY_BACKLOG_BYTES, AUDIT_DIGEST_IDENTITIES, CONFIRMATION_MS, IDENTITIES, PARTS_AT_ONCE,
+};
 use crate::proto::ErrorCodes;
 use crate::session::SessionPasswords;
 use crate::tree::TreeConfig;
@@ -77,6 +79,8 @@ pub struct ReplicaConfig {
     pub linearizable_sync: bool,
     /// How far a learner may lag behind its leader and still serve clients.
     pub max_lag: Duration,
+    /// With two sites, the limit that makes every lease end before a promotion can take effect.
+    pub longest_lease: Option<Duration>,
     /// The memory that a learner's unapplied commits may take before they delay further proposals, in bytes.
     pub apply_backlog: usize,
     /// The size of the transactions that may stay unapplied while connections are held, in bytes.
@@ -126,6 +130,8 @@ impl ReplicaConfig {
             local_sessions_upgrade: s.session.local_sessions_upgrading_enabled,
             read_only_mode: s.session.readonlymode_enabled,
             linearizable_sync: s.quorum.linearizable_sync,
+            longest_lease: (!s.quorum.second_site.is_empty())
+                .then_some(Duration::from_millis(CONFIRMATION_MS)),
             ..ReplicaConfig::standalone(s, hash_seed)
         }
     }
@@ -168,6 +174,7 @@ impl ReplicaConfig {
             local_sessions_upgrade: false,
             read_only_mode: false,
             linearizable_sync: false,
+            longest_lease: None,
             max_digest_identities: if s.audit.required { AUDIT_DIGEST_IDENTITIES } else { IDENTITIES },
             providers: providers(s),
             enforcement: Enforcement::of(&s.auth),

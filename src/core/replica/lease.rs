@@ -12,6 +12,9 @@
 //! after the confirmed time. Its client gives up at most `T/4 + 2T/3 = 11T/12` after the confirmed time, and
 //! the remaining `T/12` allows for clock drift and for the network delay of the last bytes.
 //!
+//! With two sites, a lease also ends before a promotion can take effect, whatever `T` is. A member that is cut off
+//! from both sites would otherwise still show writes that the promoted site has discarded.
+//!
 //! The lease is checked against the current time whenever bytes are taken from a connection's queue. It
 //! therefore expires even if the core loop is stuck or the process was paused. The lease only delays output:
 //! no read or `sync` relies on it for correctness.
@@ -92,14 +95,17 @@ pub(crate) struct Lease {
     open_until: AtomicU64,
     /// How long after the confirmed time a local session is served, in milliseconds.
     local_ms: AtomicU64,
+    /// The upper limit for the lease of any session.
+    longest: Option<Duration>,
     /// The connections whose output is held back until the next renewal.
     waiting: Mutex<BTreeMap<ConnId, Arc<Conn>>>,
 }
 
 impl Lease {
     /// Returns a lease that does not expire until it is renewed for the first time.
-    pub(crate) fn unlimited() -> Lease {
+    pub(crate) fn new(longest: Option<Duration>) -> Lease {
         Lease {
+            longest,
             confirmed: AtomicU64::new(0),
             open_until: AtomicU64::new(u64::MAX),
             local_ms: AtomicU64::new(u64::MAX),
@@ -124,8 +130,14 @@ impl Lease {
 
     /// Sets how long after the confirmed time a local session is served. `None` means indefinitely.
     pub(crate) fn limit_local_sessions(&self, length: Option<Duration>) {
-        let ms = length.and_then(|length| u64::try_from(length.as_millis()).ok());
+        let ms = length.and_then(|length| u64::try_from(self.limited(length).as_millis()).ok());
         self.local_ms.store(ms.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    fn limited(&self, length: Duration) -> Duration {
+        self.longest
+            .filter(|_| !mutant::on("lease-outlasts-promotion"))
+            .map_or(length, |longest| length.min(longest))
     }
 
     pub(crate) fn contact(&self) -> Contact {
@@ -151,7 +163,7 @@ impl Lease {
         }
         let timeout = Duration::from_millis(session.timeout_ms().into());
         let length = if mutant::on("lease-too-long") { timeout * 2 / 3 } else { timeout / 4 };
-        now <= self.confirmed() + length || mutant::on("cut-off-member-answers")
+        now <= self.confirmed() + self.limited(length) || mutant::on("cut-off-member-answers")
     }
 
     /// Returns whether bytes may be sent to this client now. If not, the connection is added to those that

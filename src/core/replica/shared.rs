@@ -98,6 +98,7 @@ impl Shared {
     ) -> Shared {
         let watches = Watches::with_seed(config.tree.hash_seed);
         let audited = observer.audits();
+        let lease = Lease::new(config.longest_lease);
         Shared {
             config,
             store: RwLock::new(store),
@@ -107,7 +108,7 @@ impl Shared {
             listing: Mutex::default(),
             sessions: Mutex::new(sessions),
             former_holders: Mutex::default(),
-            lease: Lease::unlimited(),
+            lease,
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
             election_room: OnceLock::new(),

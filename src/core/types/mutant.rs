@@ -104,6 +104,10 @@ pub const ALL: &[(&str, &str)] = &[
     ("slow-disk-backlog-unbounded", "transactions pile up in front of a learner's slow disk"),
     ("own-pause-is-lag", "a learner takes its own pause for slowness, and disconnects its clients"),
     ("lagging-learner-counted", "a learner that lags counts as synchronized"),
+    (
+        "lease-outlasts-promotion",
+        "with two sites, a long session timeout gives a lease longer than a promotion's wait",
+    ),
     ("local-lease-unlimited", "a learner answers local sessions however old its leader's packets are"),
     ("deaf-leader-stands-again", "a leader that cannot hear its followers is elected again"),
     ("moved-session-writes", "a session can still write through the member that it has left"),

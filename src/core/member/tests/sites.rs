@@ -353,3 +353,30 @@ fn a_promoted_leader_whose_tree_is_in_doubt_gives_way() {
     let diverged = cluster.servers.iter().filter(|(_, server)| server.roles.iter().any(has_diverged));
     assert_eq!(diverged.map(|(id, _)| *id).collect::<Vec<_>>(), [6]);
 }
+
+#[test]
+fn no_lease_outlasts_the_wait_of_a_promotion() {
+    fn adjust(config: &mut MemberConfig, local_sessions: bool) {
+        let mut settings = crate::config::Settings::default();
+        settings.session.max_session_timeout = 600_000;
+        settings.session.local_sessions_enabled = local_sessions;
+        settings.quorum.sync_limit = 100;
+        settings.quorum.second_site = [4, 5, 6].into();
+        config.second_site = settings.quorum.second_site.clone();
+        config.replica = crate::replica::ReplicaConfig::member(&settings, config.me, 1);
+    }
+    mutant::assert_detects(&["lease-outlasts-promotion"], || {
+        let variants: [fn(&mut MemberConfig); 2] =
+            [|config| adjust(config, false), |config| adjust(config, true)];
+        for variant in variants {
+            let mut cluster = Cluster::with_observers(3, 3, variant);
+            cluster.elect();
+            cluster.advance(2000);
+            for server in [1, 6] {
+                let client = cluster.open(server, SessionId::NONE, 600_000);
+                assert!(cluster.may_send_after(&client, Duration::from_millis(CONFIRMATION_MS - 1000)));
+                assert!(!cluster.may_send_after(&client, Duration::from_millis(CONFIRMATION_MS + 1)));
+            }
+        }
+    });
+}
