@@ -137,6 +137,8 @@ pub struct Bookkeeping {
     pub ensembles: Vec<Ensemble>,
     /// The exclusive upper bound of the zxid counter within an epoch.
     pub epoch_end: u32,
+    /// For each session, the last zxids with which its client has tried to resume it.
+    pub resumed_with: BTreeMap<i64, Vec<i64>>,
 }
 
 impl Bookkeeping {
@@ -147,6 +149,7 @@ impl Bookkeeping {
             leaders: BTreeMap::new(),
             initial_histories: BTreeMap::new(),
             ensembles: vec![ensemble],
+            resumed_with: BTreeMap::new(),
             epoch_end,
         }
     }

@@ -18,6 +18,7 @@
 
 mod authorship;
 mod codec;
+mod discarded;
 mod evidence;
 mod relation;
 mod summary;
@@ -28,6 +29,7 @@ mod tests;
 
 pub use authorship::Authorship;
 pub use authorship::IGNORED_DIGEST;
+pub(crate) use discarded::DiscardedZxids;
 pub(crate) use evidence::{Readability, ReadableHistory};
 pub(crate) use relation::{Comparison, Relation};
 pub(crate) use summary::Doubt;

@@ -15,11 +15,11 @@ use super::succession::Succession;
 use super::timing::Timing;
 use super::transfer::TransferRequest;
 use crate::config::quorum::Ensemble;
-use crate::lineage::{Authorship, Conflict, HistorySummary};
+use crate::lineage::{Authorship, Conflict, DiscardedZxids, HistorySummary};
 use crate::peer_proto::{Notification, Stance};
 use crate::replica::{Contact, DiskOp, Replica, TreeCheck};
 use crate::types::random::SplitMix64;
-use crate::types::{Instant, ServerId, ServerRole, Zxid, mutant};
+use crate::types::{Generation, Instant, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::pre_vote::{PreVote, Viewpoint};
 use crate::zab::{DurableState, Election, Membership, Proposal};
 use std::sync::Arc;
@@ -167,6 +167,12 @@ impl MemberContext {
     pub(crate) fn save_lineage(&mut self) {
         self.replica.set_authorship(self.history.lineage().authorship());
         self.outbox.disk(DiskOp::SaveLineage(Box::new(self.history.lineage().clone())));
+    }
+
+    /// Lets the replica know which transactions a restore or a promotion has discarded, before it serves in `epoch`.
+    pub(crate) fn publish_discarded(&mut self, epoch: u32) {
+        let promoted_at = self.second_site.get().map(|_| Generation::of(epoch).first_epoch());
+        self.replica.set_discarded(DiscardedZxids::new(self.history.lineage(), promoted_at, epoch));
     }
 
     /// On a leader, gives the history an ensemble id if it has none and the voters allow that. Returns whether

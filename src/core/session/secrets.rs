@@ -127,6 +127,11 @@ impl SessionPasswords {
         self.secrets.read().0.iter().any(|secret| presented.ct_eq(&secret.password(id)).into())
     }
 
+    /// Returns whether only passwords from secrets are accepted.
+    pub(crate) fn are_secret(&self) -> bool {
+        !self.secrets.read().0.contains(&Derivation::ZooKeeper)
+    }
+
     /// Returns whether only passwords from secrets are accepted, and `fingerprint` is that of one of these secrets.
     pub(crate) fn proves_ownership(&self, fingerprint: u32) -> bool {
         let secrets = self.secrets.read();

@@ -246,6 +246,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("sync-after-later-commits", "SYNC is sent after all commits that one acknowledgement completes"),
     ("sync-after-later-proposals", "a sync waits for writes that were admitted after it in the same step"),
     ("cut-keeps-snapshots", "a truncation leaves later snapshots (ZOOKEEPER-4837)"),
+    ("discarded-write-unnoticed", "a client keeps its session although it has seen a discarded transaction"),
     ("lagging-server-taken", "a server accepts a client that has seen a newer zxid"),
     ("upgrade-untold", "the upgrade of a local session is not announced to the ensemble (ZOOKEEPER-1208)"),
     ("ended-session-writes", "a session that the ensemble has ended writes as if it were a local one"),

@@ -67,9 +67,11 @@ fn launch(group: &mut Group, mut ids: RangeInclusive<u64>) {
         .unwrap_or_else(|why| panic!("{why}"));
 }
 
+const CLIENTS: usize = 6;
+
 fn start_loaded() -> (LoadedGroup, Wan) {
     let (group, wan) = start(Security::FULL, &[]);
-    let shape = LoadSpec { clients: 6, pause: Duration::from_millis(20), ..shape() };
+    let shape = LoadSpec { clients: CLIENTS, pause: Duration::from_millis(20), ..shape() };
     let load = group.load(LoadDriver::Rust, &shape).unwrap_or_else(|why| panic!("{why}"));
     (LoadedGroup { group, load, moments: Vec::new() }, wan)
 }
@@ -249,7 +251,8 @@ fn ensemble_the_standby_site_takes_over_and_the_lost_one_comes_back() {
     );
     let (faults, _) = group.finish(&history).unwrap_or_else(|why| panic!("{why}"));
     assert!(faults.is_empty(), "{}\n{}", faults.join("\n"), group.logs());
-    assert_eq!(history.expired(), 0, "no session may expire");
+    // A client that has seen a lost write loses its session, but not the one that it opens instead.
+    assert!(history.expired() <= CLIENTS * losses.len(), "{} sessions expired", history.expired());
 }
 
 fn session(group: &mut Group, at: u64) -> Blocking {

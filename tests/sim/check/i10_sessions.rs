@@ -20,7 +20,7 @@ use oxkeeper_core::peer_proto::{Packet, PacketKind};
 use oxkeeper_core::proto::OpCode;
 use oxkeeper_core::session::EXPIRED_TIMEOUT;
 use oxkeeper_core::txn::{Txn, decode};
-use oxkeeper_core::types::ServerRole;
+use oxkeeper_core::types::{ServerRole, Zxid};
 use std::collections::HashMap;
 
 #[derive(Default)]
@@ -154,7 +154,14 @@ pub fn sessions_in(packet: &Packet) -> Vec<i64> {
     }
 }
 
-/// Returns the session that expires with the transaction `zxid`, which `who` has just logged.
+/// Returns whether the session's client has presented a transaction that a promotion has discarded, which ends the
+/// session however active it is.
+pub(super) fn has_seen_discarded(view: &View<'_>, session: i64) -> bool {
+    let mut presented = view.book.resumed_with.get(&session).into_iter().flatten();
+    presented.any(|zxid| Zxid(*zxid).counter() != 0 && view.history.was_discarded(*zxid))
+}
+
+/// Returns the session that times out with the transaction `zxid`, which `who` has just logged.
 pub(super) fn expired_by(view: &View<'_>, who: MemberIndex, zxid: i64) -> Option<i64> {
     let entry = view.book.members[who].log.last().filter(|e| e.zxid == zxid)?;
     // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
@@ -164,4 +171,5 @@ pub(super) fn expired_by(view: &View<'_>, who: MemberIndex, zxid: i64) -> Option
     let txn = decode(&entry.bytes).ok()?.txn;
     matches!(txn, Txn::CloseSession { .. } | Txn::CreateSession { timeout: EXPIRED_TIMEOUT })
         .then_some(session)
+        .filter(|session| !has_seen_discarded(view, *session))
 }

@@ -5,6 +5,7 @@
 //! as the owner's expiry is committed. The checker does not wait for that to happen. It fails if the owner
 //! still assumes that its session is alive at the time of that commit, or at any later time.
 
+use super::i10_sessions::has_seen_discarded;
 use super::{Check, Observation, View};
 use crate::heap::{MS, Time};
 use oxkeeper_core::txn::Txn;
@@ -53,6 +54,7 @@ impl OneHolder {
             // An expiry has cxid 0, whereas a close that the client requested has the xid of that request.
             if let Txn::CloseSession { paths: Some(paths) } = &known.record.txn
                 && header.cxid == 0
+                && !has_seen_discarded(view, header.client_id)
                 && let Some(path) = paths.first()
             {
                 self.expired.insert(header.client_id, path.clone());

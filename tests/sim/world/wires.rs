@@ -131,6 +131,9 @@ impl World {
         let wire = self.next_wire;
         let now = self.heap.now();
         let body = self.clients[number].connect(who, wire, now);
+        if let Some((session, _)) = self.clients[number].session {
+            self.book.resumed_with.entry(session).or_default().push(self.clients[number].last_zxid);
+        }
         let entry = ClientConnection {
             client: number,
             who,

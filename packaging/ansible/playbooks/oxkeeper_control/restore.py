@@ -28,7 +28,7 @@ HIGHEST_EPOCH = 2_000_000_000
 # A chunk takes a few seconds to reach all members.
 CHUNKS_PER_REPORT = 4
 AFTERWARDS = """\
-Restart the clients that cache data or have watches: ZKFC, ResourceManagers, HBase, Hive, Kafka brokers, and users of Curator.
+The sessions of clients that have seen a later state expire. Restart the services that exit when that happens, such as HBase.
 warning: The ACLs have been rolled back too. Repeat any change of an ACL that was made after this point."""
 
 

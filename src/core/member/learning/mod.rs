@@ -601,6 +601,7 @@ impl Learning {
 
     fn serve(&mut self, cx: &mut MemberContext, now: Now) {
         let epoch = self.learner.epoch();
+        cx.publish_discarded(epoch);
         cx.replica.serve(epoch, now);
         self.stage = LearningStage::Serving;
         // From now on, notifications contain the leader's new epoch. A member that starts later joins the

@@ -1,6 +1,7 @@
 //! Tests in which members elect a leader, serve clients, fail and restart, connected by the in-memory network
 //! in `net`.
 
+mod discarded;
 mod founding;
 mod full_disks;
 mod hold;

@@ -44,7 +44,7 @@ impl Cluster {
         (1..200).find(is_gone).expect("the session never expires")
     }
 
-    fn has_session(&self, server: i64, id: SessionId) -> bool {
+    pub(super) fn has_session(&self, server: i64, id: SessionId) -> bool {
         self.servers[&server].member.shared().store().sessions.contains_key(&id.0)
     }
 

@@ -5,13 +5,13 @@ use crate::disk::Disk as _;
 use crate::limits::{CONFIRMATION_MS, PROMOTION_WAIT_MS, TAKE_OVER_MS};
 use crate::zab::sites::{Promotion, PromotionVerdict, SiteState};
 
-const FIRST: [i64; 3] = [1, 2, 3];
+pub(super) const FIRST: [i64; 3] = [1, 2, 3];
 const SECOND: [i64; 3] = [4, 5, 6];
-const PLAIN: Promotion = Promotion { planned: false, force: false, dry_run: false };
-const PLANNED: Promotion = Promotion { planned: true, ..PLAIN };
+pub(super) const PLAIN: Promotion = Promotion { planned: false, force: false, dry_run: false };
+pub(super) const PLANNED: Promotion = Promotion { planned: true, ..PLAIN };
 const FORCED: Promotion = Promotion { force: true, ..PLAIN };
 
-fn two_sites() -> Cluster {
+pub(super) fn two_sites() -> Cluster {
     let mut cluster = Cluster::with_observers(3, 3, |config| {
         config.second_site = [4, 5, 6].into();
         (config.relays, config.replica.read_only_mode) = (true, true);
@@ -27,12 +27,12 @@ fn write(cluster: &mut Cluster, at: i64, path: &str) {
     cluster.advance(600);
 }
 
-fn kill(cluster: &mut Cluster, ids: &[i64]) {
+pub(super) fn kill(cluster: &mut Cluster, ids: &[i64]) {
     ids.iter().for_each(|id| cluster.kill(*id));
     cluster.advance(600);
 }
 
-fn start(cluster: &mut Cluster, ids: &[i64]) {
+pub(super) fn start(cluster: &mut Cluster, ids: &[i64]) {
     // Unlike the harness, a server writes no configuration file for a promotion.
     cluster.files.retain(|id, _| !ids.contains(id));
     ids.iter().for_each(|id| cluster.start(*id));
@@ -52,7 +52,7 @@ fn refused(cluster: &mut Cluster, at: i64, asked: Promotion, because: &str) {
 }
 
 #[track_caller]
-fn promoted(cluster: &mut Cluster, at: i64, asked: Promotion) {
+pub(super) fn promoted(cluster: &mut Cluster, at: i64, asked: Promotion) {
     assert_eq!(promote(cluster, at, asked), PromotionVerdict::UnderWay);
     cluster.advance(3000);
     assert_eq!(promote(cluster, at, PLAIN), PromotionVerdict::Serving);
@@ -60,7 +60,7 @@ fn promoted(cluster: &mut Cluster, at: i64, asked: Promotion) {
 
 /// Promotes a site whose counterpart has no majority that answers.
 #[track_caller]
-fn taken_over(cluster: &mut Cluster, at: i64, asked: Promotion) {
+pub(super) fn taken_over(cluster: &mut Cluster, at: i64, asked: Promotion) {
     let before = generation(cluster, at);
     assert_eq!(promote(cluster, at, asked), PromotionVerdict::UnderWay);
     cluster.advance(PROMOTION_WAIT_MS - 1);

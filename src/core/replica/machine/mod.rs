@@ -298,7 +298,9 @@ impl Parts<'_> {
         match input {
             Deferred::Client(Input::Request(request)) => self.route_request(request),
             Deferred::Client(Input::Connect { conn, request }) => {
-                connect::connect(cx, write_queue, applier, conn, &request);
+                if let Some(id) = connect::connect(cx, write_queue, applier, conn, &request) {
+                    self.end_session(id, SessionEnd::Expired);
+                }
             }
             Deferred::Client(Input::Disconnected { conn }) => {
                 // A session ends with its connection only if the client had just opened it and was then

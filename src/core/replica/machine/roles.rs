@@ -10,7 +10,7 @@
 
 use super::{Parts, Replica, prepare_standalone};
 use crate::disk::Durable;
-use crate::lineage::Authorship;
+use crate::lineage::{Authorship, DiscardedZxids};
 use crate::replica::digest_state::{DigestState, TreeCheck};
 use crate::replica::input::RecoveredDatabase;
 use crate::replica::lease::Connectivity;
@@ -224,6 +224,11 @@ impl Replica {
     /// Sets the transactions whose digests can show that the tree is wrong.
     pub(crate) fn set_authorship(&mut self, authorship: Authorship) {
         self.applier.digests_mut().set_authorship(authorship);
+    }
+
+    /// Sets what is known to be missing from the history with which the replica is about to serve.
+    pub(crate) fn set_discarded(&mut self, discarded: DiscardedZxids) {
+        self.sessions.discarded = discarded;
     }
 
     pub(crate) fn tree_check(&self) -> TreeCheck {

@@ -5,6 +5,8 @@
 //! * A client is refused if it has seen a zxid that this server has not reached, because it would otherwise
 //!   see an older state than before. The exception is a zxid from an earlier epoch whose transaction was
 //!   discarded by a restore or by the promotion of the second site.
+//! * A client that has provably seen such a transaction cannot resume its session. It may believe that it holds a lock
+//!   which no longer exists, and only an expiry makes every client library drop its locks and caches.
 //! * A client receives the id of a new global session only after the transaction that creates the session has
 //!   been applied.
 //! * Only a client that presents a session's password can resume the session. The connection that currently
@@ -37,17 +39,19 @@ const LATER_ZXID: &str = "the client has seen a later zxid than this server has"
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
-/// session.
+/// session. Returns the id of a session that the caller must end.
+#[must_use]
 pub(crate) fn connect(
     cx: &mut Context<'_>,
     write_queue: &mut WriteQueue,
     applier: &mut Applier,
     conn: Arc<Conn>,
     request: &ConnectRequest,
-) {
+) -> Option<SessionId> {
     cx.shared.conns.lock().insert(conn.id, conn.clone());
     if let Some(why) = reason_to_refuse(cx, applier, &conn, request) {
-        return cx.drop_conn(&conn, why);
+        cx.drop_conn(&conn, why);
+        return None;
     }
     let config = &cx.shared.config;
     // `clamp` would panic if the configured minimum is greater than the maximum.
@@ -62,16 +66,45 @@ pub(crate) fn connect(
         Connectivity::CutOff | Connectivity::CutOffReadOnly if resumes_local_session(cx.shared, request) => {}
         Connectivity::CutOff | Connectivity::CutOffReadOnly => {
             record_refused_resume(cx, request, timeout.max(0).unsigned_abs());
-            return cx.drop_conn(&conn, CUT_OFF);
+            cx.drop_conn(&conn, CUT_OFF);
+            return None;
         }
     }
     // Old clients do not send the read-only flag, and the response to them must not contain it either.
     conn.set_read_only_byte(request.read_only.is_some());
     if request.session_id == 0 {
         open(cx, write_queue, applier, conn, timeout);
+    } else if has_seen_discarded(cx, request)
+        && let Some(id) = verified_session_id(cx.shared, request)
+    {
+        return expire(cx, &conn, id, Zxid(request.last_zxid_seen));
     } else {
         resume(cx, write_queue, applier, conn, request, timeout.max(0).unsigned_abs());
     }
+    None
+}
+
+fn has_seen_discarded(cx: &Context<'_>, request: &ConnectRequest) -> bool {
+    cx.role.serving_epoch().is_some()
+        && cx.sessions.discarded.contains(Zxid(request.last_zxid_seen))
+        && !mutant::on("discarded-write-unnoticed")
+}
+
+/// Tells a client that has seen the discarded transaction `seen` that its session has expired. Returns the session if
+/// it has to be closed.
+fn expire(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId, seen: Zxid) -> Option<SessionId> {
+    conn.set_close_cause(format_args!(
+        "its client has seen the transaction {seen}, which a restore or a promotion has discarded"
+    ));
+    refuse(cx, conn, id);
+    let config = &cx.shared.config;
+    // Where authentication is required, a password that depends on no secret must not be enough to close a session.
+    // The client abandons the session, so it still ends after its timeout.
+    if config.enforcement.schemes.is_some() && !config.passwords.are_secret() {
+        return None;
+    }
+    let is_global = cx.shared.store().sessions.contains_key(&id.0);
+    (is_global || cx.shared.sessions.lock().get(id).is_some()).then_some(id)
 }
 
 fn resumes_local_session(shared: &Shared, request: &ConnectRequest) -> bool {

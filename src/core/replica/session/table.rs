@@ -1,6 +1,7 @@
 //! Session state that only the core uses, as opposed to the state that it shares with the connection threads.
 
 use crate::limits::{CLOSES_IN_FLIGHT, WATCHES_SWEPT_AT_ONCE};
+use crate::lineage::DiscardedZxids;
 use crate::replica::conn::Conn;
 use crate::replica::shared::Shared;
 use crate::session::SessionIdGenerator;
@@ -19,11 +20,19 @@ pub(crate) struct SessionRegistry {
     own_closes: usize,
     /// Whether the watch table may still contain watches of closed connections.
     has_unswept_watches: bool,
+    /// The transactions that a client must not have seen if it wants to keep its session.
+    pub discarded: DiscardedZxids,
 }
 
 impl SessionRegistry {
     pub(crate) fn new(ids: SessionIdGenerator) -> SessionRegistry {
-        SessionRegistry { ids, holders: HashMap::new(), own_closes: 0, has_unswept_watches: false }
+        SessionRegistry {
+            ids,
+            holders: HashMap::new(),
+            own_closes: 0,
+            has_unswept_watches: false,
+            discarded: DiscardedZxids::default(),
+        }
     }
 
     /// Forgets all connections and all closes in flight. Used when the server stops serving.
