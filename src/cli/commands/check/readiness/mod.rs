@@ -20,6 +20,7 @@ mod launcher;
 mod live_tree;
 mod process;
 mod release;
+mod starts;
 
 use crate::commands::check::memory;
 use crate::config::{LoadedConfig, Settings};
@@ -64,6 +65,9 @@ pub(super) fn assess(
         release::check_oldest(settings, servers, &mut report);
         kerberos::check(settings, process.as_ref(), &mut report);
         audit::check(settings, process.as_ref(), &mut report);
+        if !is_replaced {
+            starts::check(settings, &mut report);
+        }
         let member = data::Member { settings, service, release, servers, is_running: process.is_some() };
         if !is_replaced && let Some(data) = service.with_rights(|| member.load(&mut report)) {
             tree_bytes = Some(data.bytes);
