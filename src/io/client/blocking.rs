@@ -6,7 +6,6 @@
 use super::config::ClientConfig;
 use super::error::ClientError;
 use super::handle::{Client, Events};
-use super::session::Queueing;
 use std::future::Future;
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -20,10 +19,6 @@ pub struct Blocking {
 impl Blocking {
     /// Starts a session without waiting for the connection, like [`Client::start`].
     pub fn start(config: ClientConfig) -> Result<(Blocking, Events), ClientError> {
-        Blocking::start_with(config, Queueing::OneServer)
-    }
-
-    pub fn start_with(config: ClientConfig, queueing: Queueing) -> Result<(Blocking, Events), ClientError> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("zk-client")
@@ -33,7 +28,7 @@ impl Blocking {
         let (client, events) = {
             // `Client::start` spawns the session task, so it must be called in the context of the runtime.
             let _inside = runtime.enter();
-            Client::start_with(config, queueing)
+            Client::start(config)
         };
         Ok((Blocking { runtime, client }, events))
     }

@@ -23,6 +23,15 @@ impl fmt::Debug for SessionCredentials {
     }
 }
 
+/// How long a request that has not been sent waits for a connection.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Queueing {
+    /// Until a connection attempt fails, as in the Java client.
+    OneServer,
+    /// Until every server has failed since the last connection.
+    AllServers,
+}
+
 /// The settings of a client session.
 #[derive(Clone)]
 pub struct ClientConfig {
@@ -37,6 +46,7 @@ pub struct ClientConfig {
     pub max_buffer: usize,
     /// Whether to try the servers in random order, which spreads clients over the ensemble.
     pub shuffle: bool,
+    pub queueing: Queueing,
     /// An existing session to resume. With `None`, the client opens a new session.
     pub resume: Option<SessionCredentials>,
     /// The last zxid that the resumed session has seen, or 0 for a new session.
@@ -56,6 +66,7 @@ impl ClientConfig {
             read_only: false,
             max_buffer: DEFAULT_JUTE_MAX_BUFFER,
             shuffle: true,
+            queueing: Queueing::OneServer,
             resume: None,
             last_zxid: 0,
             connector: Arc::new(Tcp),

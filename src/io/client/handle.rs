@@ -12,7 +12,7 @@ use super::config::ClientConfig;
 use super::error::ClientError;
 use super::event::WatchedEvent;
 use super::reply::{self, DataAndStat};
-use super::session::{Control, LastConnectError, Queueing, SessionCommand, SessionState, SessionTask};
+use super::session::{Control, LastConnectError, SessionCommand, SessionState, SessionTask};
 use super::watches::WatchEffect;
 use super::wire::Reply;
 use crate::error::Code;
@@ -55,13 +55,9 @@ pub type Events = mpsc::Receiver<WatchedEvent>;
 impl Client {
     /// Starts a session on the current tokio runtime, without waiting for the connection.
     ///
-    /// Requests made before the client is connected are queued. They fail as soon as a connection attempt
-    /// fails.
+    /// Requests made before the client is connected are queued. [`ClientConfig::queueing`] decides when
+    /// they fail.
     pub fn start(config: ClientConfig) -> (Client, Events) {
-        Client::start_with(config, Queueing::OneServer)
-    }
-
-    pub(crate) fn start_with(config: ClientConfig, queueing: Queueing) -> (Client, Events) {
         let (commands, commands_rx) = mpsc::channel(CLIENT_PENDING);
         let (control, control_rx) = mpsc::channel(8);
         let (events, events_rx) = mpsc::channel(CLIENT_EVENT_BACKLOG);
@@ -74,9 +70,7 @@ impl Client {
             last_error: LastConnectError::default(),
         };
         let trouble = LastConnectError::clone(&client.last_error);
-        tokio::spawn(
-            SessionTask::new(config, queueing, commands_rx, control_rx, events, state_tx, trouble).run(),
-        );
+        tokio::spawn(SessionTask::new(config, commands_rx, control_rx, events, state_tx, trouble).run());
         (client, events_rx)
     }
 

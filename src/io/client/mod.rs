@@ -52,9 +52,9 @@ mod watches;
 pub mod wire;
 
 pub use blocking::Blocking;
-pub use config::ClientConfig;
 #[cfg(test)]
 pub(crate) use config::SessionCredentials;
+pub use config::{ClientConfig, Queueing};
 pub use connect_string::ConnectString;
 pub use connect_string::{DEFAULT_PORT, HostPort};
 pub use error::ClientError;
@@ -70,7 +70,6 @@ pub use multi::MultiOperation;
 pub use pipeline::pipeline;
 pub use reply::{OpResult, ReadResult};
 pub use sasl::ClientAuthenticator;
-pub use session::Queueing;
 pub use session::SessionState;
 pub use stream::{Connector, SaslClient, SaslSession, Tcp};
 pub use tls::{SECURE, TlsConnector};

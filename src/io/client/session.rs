@@ -91,19 +91,9 @@ pub(crate) enum ConnectionEnd {
     SessionEnded(ClientError),
 }
 
-/// How long a request that has not been sent waits for a connection.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Queueing {
-    /// Until a connection attempt fails, as in the Java client.
-    OneServer,
-    /// Until every server has failed since the last connection.
-    AllServers,
-}
-
 /// The state that the session task keeps across connections.
 pub(crate) struct SessionTask {
     pub(super) config: ClientConfig,
-    pub(super) queueing: Queueing,
     pub(super) commands: mpsc::Receiver<SessionCommand>,
     pub(super) control: mpsc::Receiver<Control>,
     pub(super) events: mpsc::Sender<WatchedEvent>,
@@ -140,7 +130,6 @@ impl SessionTask {
     /// Creates the state of a session that has not connected yet.
     pub(crate) fn new(
         config: ClientConfig,
-        queueing: Queueing,
         commands: mpsc::Receiver<SessionCommand>,
         control: mpsc::Receiver<Control>,
         events: mpsc::Sender<WatchedEvent>,
@@ -152,7 +141,6 @@ impl SessionTask {
             shuffle(&mut servers);
         }
         SessionTask {
-            queueing,
             commands,
             control,
             events,

@@ -7,13 +7,14 @@
 //! * On every new connection, the identities and watches are sent before any request.
 //! * Once the session has ended, every later request fails immediately with the reason why it ended.
 
+use super::config::Queueing;
 use super::connect_string::HostPort;
 use super::error::ClientError;
 use super::event::KeeperState;
 use super::handshake::{self, Established};
 use super::online::{self, ClientConnection};
 use super::session::{
-    ConnectionEnd, Control, Identity, Queueing, SessionCommand, SessionState, SessionTask, random_below,
+    ConnectionEnd, Control, Identity, SessionCommand, SessionState, SessionTask, random_below,
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -55,7 +56,7 @@ impl SessionTask {
             }
             self.state.send_replace(SessionState::Connecting);
             // Queued requests fail, so that callers do not hang while no server is available.
-            if self.queueing == Queueing::OneServer || self.has_every_server_failed() {
+            if self.config.queueing == Queueing::OneServer || self.has_every_server_failed() {
                 self.fail_queued(&request_error(&ending));
             }
             if self.is_presumed_expired() {

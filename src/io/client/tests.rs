@@ -326,7 +326,8 @@ async fn a_request_can_wait_for_the_last_server_but_is_never_sent_twice() {
     let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
     let mut config = ClientConfig::new(&addresses.join(",")).unwrap();
     config.shuffle = false;
-    let (zk, _events) = Client::start_with(config, Queueing::AllServers);
+    config.queueing = Queueing::AllServers;
+    let (zk, _events) = Client::start(config);
     let [first, second, third] = &listeners;
     let names = |frame: Vec<u8>, path: &[u8]| frame.windows(path.len()).any(|part| part == path);
 

@@ -6,7 +6,7 @@
 
 use super::answer::{ShellOutput, ShellPrinter};
 use crate::client::{
-    Blocking, Client, ClientConfig, ClientError, EventType, Events, Queueing, SessionState, WatchedEvent,
+    Blocking, Client, ClientConfig, ClientError, EventType, Events, SessionState, WatchedEvent,
     wait_for_reply,
 };
 use crate::common::output;
@@ -68,12 +68,8 @@ pub(crate) struct ShellSession {
 
 impl ShellSession {
     /// Starts a session without waiting for it to be established.
-    pub(crate) fn start(
-        config: ClientConfig,
-        queueing: Queueing,
-        watching: EventPrinter,
-    ) -> Result<ShellSession, ClientError> {
-        let (zk, events) = Blocking::start_with(config, queueing)?;
+    pub(crate) fn start(config: ClientConfig, watching: EventPrinter) -> Result<ShellSession, ClientError> {
+        let (zk, events) = Blocking::start(config)?;
         let (flush, flushes) = mpsc::channel(1);
         zk.spawn(print_events(events, flushes, watching));
         Ok(ShellSession { zk, flush })

@@ -363,10 +363,11 @@ fn open_session(
     watching: &EventPrinter,
 ) -> Result<ShellSession, ShellError> {
     let wrong = |e: ClientError| ShellError { message: e.to_string(), exit: ExitStatus::Usage, code: None };
-    let config = startup.client(host).map_err(wrong)?;
+    let mut config = startup.client(host).map_err(wrong)?;
+    config.queueing = startup.queueing();
     let identity = startup.connection().and_then(|connection| connection.identity()).map_err(wrong)?;
     let limit = config.timeout;
-    let link = ShellSession::start(config, startup.queueing(), watching.clone()).map_err(wrong)?;
+    let link = ShellSession::start(config, watching.clone()).map_err(wrong)?;
     if (startup.wait || identity.is_some())
         && let Err(e) = link.wait(link.client().wait_connected(limit))
     {
