@@ -49,8 +49,10 @@ pub enum Reason {
     SaslEnded,
     /// A SASL token exceeds the size limit.
     SaslTooLong,
-    /// The server could not process the token at the moment, usually because it was too busy.
+    /// The server was too busy to process the token.
     SaslBusy,
+    /// The operating system provided no random bytes for a challenge.
+    SaslNoRandom,
     /// The user is unknown or the password is wrong. The two cases are not distinguished.
     DigestRefused,
     /// A DIGEST-MD5 response is malformed, or belongs to a different challenge.
@@ -104,7 +106,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub const ALL: [Reason; 44] = [
+    pub const ALL: [Reason; 45] = [
         Reason::KrbSkew,
         Reason::KrbReplay,
         Reason::KrbWrongKey,
@@ -124,6 +126,7 @@ impl Reason {
         Reason::SaslEnded,
         Reason::SaslTooLong,
         Reason::SaslBusy,
+        Reason::SaslNoRandom,
         Reason::DigestRefused,
         Reason::DigestMalformed,
         Reason::DigestFips,
@@ -273,8 +276,13 @@ impl Reason {
             ),
             Reason::SaslBusy => (
                 "SASL_BUSY",
-                "the server cannot process the authentication at the moment",
-                "the client will retry automatically; if a queue is full, use the audit log to find where the attempts come from",
+                "too many clients are authenticating at the same time",
+                "the client will retry automatically; use the audit log to find where the attempts come from",
+            ),
+            Reason::SaslNoRandom => (
+                "SASL_NO_RANDOM",
+                "the operating system provides no random bytes",
+                "allow the system calls and the device that the log names",
             ),
             Reason::DigestRefused => (
                 "DIGEST_REFUSED",

@@ -68,7 +68,7 @@ fn without_random_bytes(error: getrandom::Error) -> AuthRefusal {
         "cannot get random bytes from the operating system: {error}; allow the process to call getrandom and \
          to read /dev/urandom"
     );
-    AuthRefusal::new(Reason::SaslBusy, detail)
+    AuthRefusal::new(Reason::SaslNoRandom, detail)
 }
 
 impl MechanismSide for DigestServer {
@@ -126,6 +126,7 @@ mod tests {
     #[test]
     fn a_lack_of_random_bytes_is_not_blamed_on_the_clients() {
         let AuthRefusal { reason, detail, .. } = without_random_bytes(getrandom::Error::UNSUPPORTED);
-        assert!(detail.contains("random bytes") && !reason.cause().contains("clients"), "{}", reason.cause());
+        assert_eq!(reason, Reason::SaslNoRandom);
+        assert!(detail.contains("random bytes"), "{detail}");
     }
 }
