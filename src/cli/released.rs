@@ -1,11 +1,10 @@
-//! Tests that this build still offers every interface of earlier releases, under the same name.
+//! Tests that this build offers every interface of the last release, unless the upgrade notes list its removal.
 //!
 //! This covers commands and their flags, configuration keys, metrics, four-letter words, paths of the admin
 //! server, and exit codes.
 //!
-//! `tests/data/released/offered.txt` has one line for each item that any release has offered, beginning with
-//! 0.1.0 (commits 36c7ec9, 6af762f and d2c76ce). When making a release, run
-//! `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to add the new items.
+//! `tests/data/released/offered.txt` begins with the release's version, and has one line for each item. When making a
+//! release, run `OXKEEPER_RECORD_RELEASE=1 cargo test --lib released` to replace the list.
 
 use super::CommandLine;
 use super::commands::shell::startup::{ShellOptions, USAGE};
@@ -91,34 +90,61 @@ fn shell_flags() -> impl Iterator<Item = &'static str> {
         .filter(move |&word| word.starts_with('-') && parse(word) != parse("--unknown"))
 }
 
-/// Returns the released items that this build no longer offers.
-fn missing<'a>(released: &'a str, offered: &BTreeSet<String>) -> Vec<&'a str> {
-    released.lines().filter(|line| !line.starts_with('#') && !offered.contains(*line)).collect()
+/// Returns the names in the first column of the tables "What has been removed", for the releases after `version`.
+fn noted_removals<'a>(notes: &'a str, version: &str) -> BTreeSet<&'a str> {
+    // The notes for `version` and earlier releases may have moved to another page.
+    let later = notes.split_once(&format!("\n## Version {version}\n")).map_or(notes, |(later, _)| later);
+    let sections = later.split("\n#").filter(|section| section.starts_with("## What has been removed"));
+    let cells = sections.flat_map(str::lines).filter_map(|row| row.strip_prefix('|')?.split('|').next());
+    cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect()
+}
+
+/// Returns whether the removal of `name` includes `item`. A name is the beginning of an item, so a command includes its
+/// flags, and `metric NAME` its type and labels.
+fn includes(name: &str, item: &str) -> bool {
+    item.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '=']))
+}
+
+/// Returns the released items that this build no longer offers, and that have no upgrade note.
+fn missing<'a>(released: &'a str, offered: &BTreeSet<String>, notes: &str) -> Vec<&'a str> {
+    let mut lines = released.lines();
+    let version = lines.next().and_then(|line| line.strip_prefix("# ")).expect("the version of the list");
+    let mut removed = noted_removals(notes, version);
+    removed.retain(|name| !offered.contains(*name));
+    lines
+        .filter(|item| !offered.contains(*item) && !removed.iter().any(|name| includes(name, item)))
+        .collect()
+}
+
+fn list(version: &str, items: &BTreeSet<String>) -> String {
+    items.iter().fold(format!("# {version}\n"), |text, item| text + item + "\n")
 }
 
 #[test]
 fn everything_released_is_still_offered() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/offered.txt");
     let released = std::fs::read_to_string(&path).unwrap_or_default();
-    let offered = offered();
-    if std::env::var_os("OXKEEPER_RECORD_RELEASE").is_some() {
-        let mut all = offered.clone();
-        all.extend(released.lines().map(str::to_owned));
-        std::fs::write(&path, all.into_iter().map(|line| line + "\n").collect::<String>()).expect("written");
-    }
     assert!(released.lines().count() > 1000, "the list of released items is missing or too short");
-    let missing = missing(&released, &offered);
+    let offered = offered();
+    let missing = missing(&released, &offered, include_str!("../../docs/upgrading.md"));
     assert!(
         missing.is_empty(),
-        "users' scripts may depend on these released items, so keep them as aliases:\n{}",
+        "users' scripts may depend on these released items; keep them, or list them in docs/upgrading.md, in the first \
+         column of the table \"What has been removed\":\n{}",
         missing.join("\n")
     );
+    if std::env::var_os("OXKEEPER_RECORD_RELEASE").is_some() {
+        std::fs::write(&path, list(env!("CARGO_PKG_VERSION"), &offered)).expect("written");
+    }
 }
 
 #[test]
-fn a_removed_item_is_detected() {
+fn a_removed_item_is_detected_unless_a_later_release_lists_it() {
     let all = offered();
-    let released: String = all.iter().map(|line| format!("{line}\n")).collect();
+    let released = list("1.0.0", &all);
+    let table = |name: &str| format!("\n### What has been removed\n\n| `{name}` | `key dataDir` |\n");
+    let notes =
+        |later: &str, earlier: &str| format!("{}\n## Version 1.0.0\n{}", table(later), table(earlier));
     for gone in [
         "oxkeeper check --json",
         "oxkeeper shell --keytab",
@@ -130,6 +156,7 @@ fn a_removed_item_is_detected() {
     ] {
         let mut less = all.clone();
         assert!(less.remove(gone), "{gone} is offered");
-        assert_eq!(missing(&released, &less), [gone]);
+        assert_eq!(missing(&released, &less, &notes("oxkeeper check", gone)), [gone]);
+        assert!(missing(&released, &less, &notes(gone, "")).is_empty(), "{gone}");
     }
 }
