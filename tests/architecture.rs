@@ -273,10 +273,6 @@ fn commands_do_not_import_each_other() {
         let Some(command) = path.get(1).filter(|name| !COMBINING_COMMANDS.contains(&name.as_str())) else {
             continue;
         };
-        // The older forms of `acl can` and `acl audit`.
-        if command == "doctor" && path.get(2).is_some_and(|file| file.starts_with("acl")) {
-            continue;
-        }
         for other in imports(path, text, &modules) {
             if other.get(1).is_some_and(|name| name != command) {
                 problems.push(format!("{} imports {}", path.join("::"), other.join("::")));

@@ -4,6 +4,7 @@
 //! Exit codes, error codes and reason codes come from their tables in the code. The messages that stop a
 //! server are listed here by hand.
 
+use super::commands::acl::diagnosis::Cause;
 use super::commands::doctor::codes::Doc;
 use crate::auth::reason::Reason;
 use crate::error::{self, ExitCode};
@@ -208,7 +209,7 @@ fn page() -> String {
         row(&mut out, &[&code.number().to_string(), &format!("{code:?}"), meaning, remedy]);
     }
     out += "\n## Reasons for refusals\n\nThese codes appear in the log as `reason=`. For client ports, \
-         they also appear in the audit log and in metrics. Only `doctor` reports `ACL_DENIED`.\n\n";
+         they also appear in the audit log and in metrics. Only `acl can` reports `ACL_DENIED`.\n\n";
     out += "| reason | cause | remedy |\n|---|---|---|\n";
     for reason in Reason::ALL {
         row(&mut out, &[&format!("`{}`", reason.code()), reason.cause(), reason.remedy()]);
@@ -216,6 +217,11 @@ fn page() -> String {
     out += "\n## Doctor findings\n\n| code | cause | remedy |\n|---|---|---|\n";
     for doc in Doc::ALL {
         let (code, cause, remedy) = doc.text();
+        row(&mut out, &[&format!("`{code}`"), cause, remedy]);
+    }
+    out += "\n## Findings of `acl can`\n\n| code | cause | remedy |\n|---|---|---|\n";
+    for finding in [Cause::IdShape, Cause::Fencing, Cause::NoAdmin, Cause::SuperSet] {
+        let (code, cause, remedy) = finding.text();
         row(&mut out, &[&format!("`{code}`"), cause, remedy]);
     }
     out += "\n## Kinds of messages\n\n| message | remedy |\n|---|---|\n";
@@ -257,6 +263,21 @@ fn the_listed_messages_are_those_of_the_server() {
             let key = message.strip_prefix("config: ").and_then(|rest| rest.strip_suffix(':'));
             let is_built = key.is_some_and(|key| source.contains(&format!("config(Some({key:?})")));
             assert!(is_built || source.contains(message), "{module} does not contain {message:?}");
+        }
+    }
+}
+
+#[test]
+fn the_table_of_symptoms_names_codes_that_exist() {
+    let manual = include_str!("../../docs/reference/authentication.md");
+    let table = manual.lines().skip_while(|line| !line.starts_with("| Message or symptom |"));
+    let rows: Vec<&str> = table.skip(2).take_while(|line| line.starts_with('|')).collect();
+    assert_eq!(rows.len(), 26);
+    let page = page();
+    for row in rows {
+        let column = row.split('|').nth(3).unwrap();
+        for name in column.split('`').skip(1).step_by(2) {
+            assert!(page.contains(&format!("| `{name}` |")), "{name}");
         }
     }
 }

@@ -177,7 +177,7 @@ pub(crate) fn with_ancestors(znode: &str) -> impl Iterator<Item = &str> {
 /// # Errors
 ///
 /// Fails if `visit` returns an error, or if the session fails.
-pub(crate) fn visit_live_tree(
+fn visit_live_tree(
     session: &Blocking,
     top: &str,
     visit: &mut ZnodeVisitor<'_>,

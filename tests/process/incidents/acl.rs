@@ -69,3 +69,25 @@ fn an_orphan_is_reported_only_with_a_usable_list_and_the_rules() {
         assert_eq!(expect(&line, code, text).contains("orphan:"), has_orphan, "{line}");
     }
 }
+
+#[test]
+fn the_command_that_acl_can_prints_grants_the_permission_and_keeps_the_other_entries() {
+    let server = ox::start(&Spec::new().cfg(SASL)).unwrap();
+    let at = format!("--server {}", server.address());
+    expect(&format!("shell {at} create /ha x sasl:hdfs@A.TEST:cdrwa,world:anyone:ra"), 0, "");
+    let question = format!("acl can sasl:hdfs/nn1@A.TEST write /ha {at}");
+    let answer = expect(&question, 1, "DOC_ID_SHAPE");
+    let (_, command) = answer.trim_end().rsplit_once("arguments: ").expect(&answer);
+    expect(&format!("shell {at} {}", command.replace('\'', "")), 0, "");
+    let answer = expect(&question, 0, "sasl:hdfs@A.TEST:cdrwa,world:anyone:ra,sasl:hdfs/nn1@A.TEST:cdrwa");
+    assert!(!answer.contains("remedy"), "{answer}");
+}
+
+#[test]
+fn an_open_znode_is_found_although_its_children_cannot_be_listed() {
+    let server = ox::start(&Spec::new()).unwrap();
+    let at = format!("--server {}", server.address());
+    expect(&format!("shell {at} create /t x world:anyone:ca"), 0, "");
+    expect(&format!("shell {at} create /t/child"), 0, "");
+    assert!(expect(&format!("acl audit /t {at}"), 1, "world-writable").contains("ACLs prevented reading"));
+}

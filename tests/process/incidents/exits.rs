@@ -58,7 +58,7 @@ fn options_that_cannot_take_effect_are_refused() {
         ("acl audit --data-dir data --rules missing.cfg", "cannot use the rules"),
         ("acl can anyone read / --data-dir data --rules missing.cfg", "cannot use the rules"),
         ("backup --config zoo.cfg --data-log-dir other --to backup", "--data-log-dir differs"),
-        ("doctor acl / --as sasl:app --need RW --server SERVER", "invalid permission"),
+        ("acl can sasl:app RW / --server SERVER", "invalid permission"),
         ("setup --out out --renew --observer", "cannot be used with"),
         ("setup --out out --promote a.test --within 3", "cannot be used with"),
         ("txnlog -c data/version-2/log.1", "both -c and -z"),
@@ -187,12 +187,12 @@ fn a_backup_is_made_even_if_an_option_fails() {
 }
 
 #[test]
-fn doctor_does_not_pass_a_subtree_that_it_cannot_read() {
+fn acl_audit_does_not_pass_a_subtree_that_it_cannot_read() {
     let server = ox::start(&Spec::new()).unwrap();
     let home = Dir::new("exits");
     let at = server.address();
     expect(&home, &format!("shell --server {at} create /a x ip:127.0.0.1:cdrwa"), 0, "");
-    expect(&home, &format!("doctor acl-audit /a --server {at}"), 0, "healthy");
+    expect(&home, &format!("acl audit /a --server {at}"), 0, "1 znode below");
     expect(&home, &format!("shell --server {at} create /a/b x ip:127.0.0.2:cdrwa"), 0, "");
-    expect(&home, &format!("doctor acl-audit /a --server {at}"), 1, "DOC_NOT_CHECKED");
+    expect(&home, &format!("acl audit /a --server {at}"), 1, "ACLs prevented reading");
 }

@@ -8,7 +8,6 @@
 //! The case numbers in these tests are the row numbers of the table of Kerberos and ACL messages in
 //! `docs/reference/authentication.md`.
 
-mod aliases;
 mod files;
 mod keys;
 mod logins;

@@ -1,5 +1,4 @@
-//! Explains which permissions an ACL gives to an identity. Both `acl can` and `doctor acl` print these
-//! explanations.
+//! Explains which permissions an ACL gives to an identity.
 //!
 //! Every decision is made by the server's own check, [`any_of`]. This module only identifies the entry that
 //! is responsible for the decision.
@@ -138,7 +137,7 @@ impl Access {
     }
 
     /// Returns whether an ACL entry for `id` applies to this identity.
-    pub(crate) fn matches(&self, id: &Id) -> bool {
+    fn matches(&self, id: &Id) -> bool {
         self.grants(&Acl { perms: perms::ALL, id: id.clone() }, perms::READ)
     }
 

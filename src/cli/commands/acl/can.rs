@@ -2,6 +2,7 @@
 //! znode, and which ACL entry or access rule is responsible.
 
 use super::access::{Access, AclSubject, SubjectError};
+use super::diagnosis::diagnose;
 use super::plan::parse_permissions;
 use super::policies;
 use crate::acl::text::{PERMISSIONS, display_acl};
@@ -18,6 +19,8 @@ use std::path::PathBuf;
 /// The create and delete permissions apply to a znode's children. To find out whether a znode can be deleted,
 /// check the delete permission on its parent. For a znode that does not exist, the create permission is
 /// whether that znode can be created.
+///
+/// If the ACL denies the permission, the last lines give the cause and the remedy.
 ///
 /// Exits with status 0 if the permission is granted, 1 if it is denied, and 2 if the ACL cannot be read.
 #[derive(Debug, Clone, Args)]
@@ -93,6 +96,9 @@ pub(crate) fn run(args: &CanArgs, property: &[String]) -> Result<bool, CommandEr
     if here.config.is_none() {
         println!("access policies were not checked; pass the server's zoo.cfg with --rules");
     }
+    for diagnosis in diagnose(access.id(), wanted, znode, &acl, &here) {
+        println!("{diagnosis}");
+    }
     Ok(all)
 }
 
@@ -114,7 +120,7 @@ fn deciding_znode<'a>(
     }
 }
 
-pub(crate) fn parse_permission(text: &str) -> Result<i32, CommandError> {
+fn parse_permission(text: &str) -> Result<i32, CommandError> {
     match PERMISSIONS.iter().find(|permission| permission.name == text) {
         Some(permission) => Ok(permission.bit),
         None => parse_permissions(text).ok().filter(|b| *b != 0).ok_or_else(|| {

@@ -6,16 +6,17 @@
 //! * `apply` changes an ACL only after the old one is durably stored in the undo file.
 //! * Password digests are never printed.
 
-pub(crate) mod access;
+mod access;
 mod apply;
 mod audit;
-pub(crate) mod can;
-pub(crate) mod plan;
+mod can;
+pub(crate) mod diagnosis;
+mod plan;
 mod policies;
 mod principals;
 mod proposal;
 mod report;
-pub(crate) mod survey;
+mod survey;
 
 use crate::common::exit::ExitStatus;
 use clap::{Args, Subcommand};

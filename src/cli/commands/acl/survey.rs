@@ -1,5 +1,4 @@
 //! Finds problems in the ACLs of a tree, and computes restricted replacements for ACLs that are too open.
-//! Both `acl audit` and `doctor acl-audit` print the results.
 //!
 //! Memory use does not grow with the tree: a survey keeps only counts, a few examples and a limited number of
 //! identities.

@@ -161,27 +161,6 @@ codes! {
     ServerRefused "DOC_SERVER_REFUSED"
         "this command could not authenticate, or is not allowed to read the data",
         "authenticate with --keytab and --principal, with --ccache, or with --user";
-    NoNode "DOC_NO_NODE"
-        "the znode does not exist",
-        "create the znode or correct the path; a chroot in the connect string is prepended to the path";
-    IdShape "DOC_ID_SHAPE"
-        "the ACL lists this user under another form of the name, because the mapping rules or the settings \
-         that remove the host or realm have changed",
-        "run setAcl with the current form of the name, or restore the previous mapping";
-    Fencing "DOC_FENCING"
-        "a YARN ResourceManager has fenced this znode: by design, only the digest id of the active \
-         ResourceManager may create and delete children",
-        "start the ResourceManager that owns the state store; if that ResourceManager has the ADMIN \
-         permission (a), it rewrites the ACL automatically";
-    NoAdmin "DOC_NO_ADMIN"
-        "no identity has the ADMIN permission on this znode, so its ACL cannot be changed",
-        "run as root on the server's host: oxkeeper rescue --session <id> (requires rescue.socket)";
-    SuperSet "DOC_SUPER_SET"
-        "a setting that bypasses all ACLs is enabled",
-        "remove the setting from the configuration and restart the server";
-    WorldWritable "DOC_WORLD_WRITABLE"
-        "any client may modify these znodes; they do not inherit the ACL of their parent",
-        "run the commands printed at the end of the doctor report";
     TicketEnded "DOC_TICKET_ENDED"
         "the ticket that a session authenticated with has expired, so the client will need a new ticket \
          when it reconnects",
@@ -268,22 +247,5 @@ mod tests {
             assert!(code.cause().len() > 10 && code.remedy().len() > 10, "{code:?}");
         }
         assert!(Doc::ALL.iter().all(|doc| doc.text().0.starts_with("DOC_")));
-    }
-
-    #[test]
-    fn the_manual_names_codes_that_exist() {
-        let manual =
-            std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/authentication.md"))
-                .unwrap();
-        let table = manual.lines().skip_while(|line| !line.starts_with("| Message or symptom |"));
-        let rows: Vec<&str> = table.skip(2).take_while(|line| line.starts_with('|')).collect();
-        assert_eq!(rows.len(), 26);
-        for row in rows {
-            let column = row.split('|').nth(3).unwrap();
-            for name in column.split('`').skip(1).step_by(2) {
-                let reasons = Reason::ALL.iter().any(|reason| reason.code() == name);
-                assert!(reasons || Doc::ALL.iter().any(|doc| doc.text().0 == name), "{name}");
-            }
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! `oxkeeper doctor`, which diagnoses problems with authentication, tickets, certificates and ACLs.
+//! `oxkeeper doctor`, which diagnoses problems with authentication, tickets and certificates.
 //!
 //! Each subcommand examines one component directly, such as the KDC, a keytab, a JAAS file, the resolver or a
 //! server. Each problem is reported with a stable code, a one-sentence cause and a remedy, which is a command
@@ -10,8 +10,6 @@
 //! * No secret is printed.
 //! * The exit status is 0 if no problem was found, 1 if one was, and 2 for a usage error.
 
-mod acl;
-mod acl_audit;
 mod client;
 mod client_login;
 pub(crate) mod codes;
@@ -23,7 +21,6 @@ mod kdcs;
 mod kerberos;
 mod keytab;
 mod keytab_principal;
-mod link;
 mod login_details;
 mod map;
 mod member_tickets;
@@ -48,7 +45,7 @@ use report::DoctorReport;
 #[derive(Debug)]
 pub(crate) struct DoctorUsageError(pub String);
 
-/// Diagnose problems with Kerberos, TLS and ACLs
+/// Diagnose problems with Kerberos and TLS
 ///
 /// Each problem is reported with a stable code, a cause and a remedy. Nothing is modified. Exits with status
 /// 0 if no problem was found, 1 if a problem was found, and 2 if the arguments are invalid.
@@ -81,8 +78,6 @@ enum DoctorCommand {
     Map(map::MapArgs),
     Client(client::ClientArgs),
     Tls(tls::TlsArgs),
-    Acl(acl::AclArgs),
-    AclAudit(acl_audit::AclAuditArgs),
     Sessions(sessions::SessionsArgs),
 }
 
@@ -110,8 +105,6 @@ impl DoctorArgs {
                 optional().filter(|_| args.realm.is_none() && args.ccache.is_none())
             }
             DoctorCommand::Map(_) => optional(),
-            DoctorCommand::Acl(args) => args.link.config_of_default_server(),
-            DoctorCommand::AclAudit(args) => args.link.config_of_default_server(),
             DoctorCommand::Client(_) => None,
         }
     }
@@ -170,10 +163,8 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
         DoctorCommand::Jaas(args) => jaas::run(args, &here, &mut report),
         DoctorCommand::Map(args) => map::run(args, &here, &mut report),
         DoctorCommand::Client(args) => client::run(args, properties, &here, &mut report),
-        DoctorCommand::Acl(args) => acl::run(args, properties, &here, &mut report),
         DoctorCommand::Sessions(args) => sessions::run(args, &here, &mut report),
         DoctorCommand::Tls(args) => tls::run(args, &here, &mut report),
-        DoctorCommand::AclAudit(args) => acl_audit::run(args, properties, &here, &mut report),
     };
     match looked {
         Ok(()) => report.finish(args.json),
