@@ -34,7 +34,7 @@ pub(crate) struct DuArgs {
     #[arg(long, value_name = "LEVELS", default_value_t = 2)]
     depth: usize,
     /// Maximum number of rows in each table
-    #[arg(long = "limit", alias = "top", value_name = "ROWS", default_value_t = 20)]
+    #[arg(long = "limit", value_name = "ROWS", default_value_t = 20)]
     top: usize,
     /// The jute.maxbuffer limit that your clients and servers use [default: its -D value, or 1048575]
     #[arg(long, value_name = "BYTES")]

@@ -41,7 +41,7 @@ pub(crate) struct TopArgs {
     #[arg(long, value_name = "COLUMN")]
     sort: Option<SortColumn>,
     /// How many of the highest rows of a column to show
-    #[arg(long = "limit", alias = "top", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(TOP_REPORTED)))]
+    #[arg(long = "limit", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(TOP_REPORTED)))]
     top: u16,
     /// Print the result as JSON
     #[arg(long)]

@@ -32,7 +32,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Args)]
 pub(crate) struct TreeArgs {
     /// Read the tree from this archive, written by oxkeeper backup
-    #[arg(long = "from", alias = "archive", value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir", "data_log_dir"])]
+    #[arg(long = "from", value_name = "ARCHIVE", conflicts_with_all = ["config", "data_dir", "data_log_dir"])]
     archive: Option<PathBuf>,
     #[command(flatten)]
     data: DataArgs,

@@ -66,7 +66,7 @@ impl Model {
 }
 
 fn du(source: &[&str]) -> Value {
-    let command = ox::command(&[&["du", "/u", "--json", "--top", "40"], source].concat());
+    let command = ox::command(&[&["du", "/u", "--json", "--limit", "40"], source].concat());
     let (_, said) = process::run(command, None, Duration::from_secs(600)).expect("it ends");
     serde_json::from_str(said.lines().last().unwrap_or_default()).unwrap_or_else(|e| panic!("{e}: {said}"))
 }

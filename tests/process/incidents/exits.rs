@@ -93,17 +93,6 @@ fn a_redundant_option_gets_a_warning_and_changes_nothing() {
 }
 
 #[test]
-fn earlier_spellings_of_options_still_work() {
-    let home = site();
-    expect(&home, "backup --data-dir data --to backup", 0, "");
-    let taught = expect(&home, "du --from backup --limit 1", 0, "");
-    assert_eq!(expect(&home, "du --archive backup --top 1", 0, ""), taught);
-    for line in ["top --top 0", "history / --most 0", "audit znode / file --most x"] {
-        expect(&home, line, 2, "for '--limit");
-    }
-}
-
-#[test]
 fn commands_find_the_installed_configuration_or_use_the_profile() {
     let server = ox::start(&Spec::new()).unwrap();
     let home = Dir::new("exits");

@@ -29,7 +29,7 @@ fn top(server: &Server, credentials: &str, options: &[&str]) -> (Option<i32>, St
 }
 
 fn highest(server: &Server, column: &str) -> Value {
-    let (status, output) = top(server, READER, &["--json", "--top", "1", "--sort", column]);
+    let (status, output) = top(server, READER, &["--json", "--limit", "1", "--sort", column]);
     assert_eq!(status, Some(0), "{output}");
     serde_json::from_str(&output).expect("JSON")
 }

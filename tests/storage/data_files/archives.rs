@@ -311,6 +311,6 @@ fn a_large_tree_is_backed_up_restored_and_compared_in_little_memory() {
     let said = expect(&["diff", path_str(&restored), path_str(&backup)], 1);
     assert!(said.contains("0 only in the first, 0 only in the second"), "{said}");
     assert_eq!(said.lines().filter(|l| l.ends_with("  data")).count(), 1000 - 90, "1000 znodes are set");
-    let said = expect(&["acl", "audit", "--archive", path_str(&backup)], 1);
+    let said = expect(&["acl", "audit", "--from", path_str(&backup)], 1);
     assert!(said.contains(&format!("{} znodes below /", MANY + 110 + 3)), "{said}");
 }

@@ -40,7 +40,7 @@ const DATA_READERS: [&str; 11] = [
     "acl audit --data-dir data",
     "diff data data",
     "backup --data-dir data --to backup --rate 0",
-    "acl can anyone read / --archive backup",
+    "acl can anyone read / --from backup",
     "restore --from backup --data-dir restored",
 ];
 

@@ -162,7 +162,7 @@ fn du_reports_the_same_sizes_for_server_directory_and_backup() {
     create("/app", 10);
     create("/app/state", 850_000);
     (0..50).for_each(|n| create(&format!("/app/state/{n:03}"), 100 + n));
-    let du = |more: &[&str]| run(&[&["du", "--top", "3", "--json"], more].concat());
+    let du = |more: &[&str]| run(&[&["du", "--limit", "3", "--json"], more].concat());
     let live = du(&["--server", &at]);
     assert_eq!(live.0, 1, "850,000 bytes are more than 80 % of jute.maxbuffer: {}", live.1);
     let reported: serde_json::Value = serde_json::from_str(&live.1).unwrap();
@@ -177,7 +177,7 @@ fn du_reports_the_same_sizes_for_server_directory_and_backup() {
         (&"/app/state".into(), Some(50))
     );
     run_ok(&["backup", "--config", path_str(&config), "--to", path_str(&backup)]);
-    assert_eq!(du(&["--archive", path_str(&backup)]), live);
+    assert_eq!(du(&["--from", path_str(&backup)]), live);
     server.kill();
     assert_eq!(du(&["--data-dir", path_str(&data)]), live);
     assert_eq!(du(&["/app", "--data-dir", path_str(&data), "--max-buffer", "2000000"]).0, 0);

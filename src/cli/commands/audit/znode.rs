@@ -48,7 +48,7 @@ pub(crate) struct ZnodeArgs {
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
     /// Maximum number of records to show
-    #[arg(long = "limit", alias = "most", value_name = "N", default_value_t = 100)]
+    #[arg(long = "limit", value_name = "N", default_value_t = 100)]
     pub most: usize,
     /// The server whose transaction log is searched in addition to the audit files.
     #[command(flatten)]

@@ -55,7 +55,7 @@ pub(crate) struct HistoryArgs {
     #[arg(long, value_name = "TIME")]
     until: Option<TimeSpec>,
     /// Maximum number of events; the newest are shown
-    #[arg(long = "limit", alias = "most", value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=i64::from(TIMELINE_EVENTS)))]
+    #[arg(long = "limit", value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u16).range(1..=i64::from(TIMELINE_EVENTS)))]
     most: u16,
     /// Print the result as JSON
     #[arg(long)]
