@@ -9,10 +9,3 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 for page in docs/{README,upgrading,earlier-releases}.md docs/{guide,reference,internals}/*.md security/*.md; do
     sed -E 's#\]\((\.\./)*(docs/)?((guide|reference|internals|security)/)?#](#g' "$page" > "$into/${page##*/}"
 done
-
-forward() { # forward PAGE LINK: keeps a page that the messages of an earlier release name
-    printf '# This page has moved\n\nSee %s.\n' "$2" > "$into/$1"
-}
-forward acls.md '[ACLs](rules.md#acls)'
-forward doctor.md '[Authentication fails](troubleshooting.md#authentication-fails)'
-forward fair-share.md '[Limits](rules.md#limits)'

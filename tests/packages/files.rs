@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -129,14 +129,38 @@ fn installed_manual() -> Dir {
     manual
 }
 
+/// Returns the files in `folder` and below it.
+fn files_below(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).expect("a directory").map(|entry| entry.expect("a file").path());
+    entries.flat_map(|path| if path.is_dir() { files_below(&path) } else { vec![path] }).collect()
+}
+
 #[test]
-fn the_pages_and_alerts_that_releases_link_to_are_installed() {
+fn the_pages_and_sections_that_messages_units_and_rules_name_are_installed() {
     let manual = installed_manual();
-    let links = include_str!("../data/released-links.txt").lines().filter(|line| !line.starts_with('#'));
-    for link in links {
-        let (page, anchor) = link.split_once('#').unwrap_or((link, ""));
-        let text = fs::read_to_string(manual.path().join(page)).expect(link).to_lowercase();
-        assert!(anchor.is_empty() || text.contains(&format!("# {anchor}\n")), "{link}");
+    let link = regex::Regex::new(r"\b([a-z][a-z-]*\.md)\b(?:#([a-z0-9_-]+))?").expect("a pattern");
+    let anchor_of = |heading: &str| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    };
+    let mut links = BTreeMap::new();
+    for file in
+        ["src", "conf", "systemd", "packaging"].iter().flat_map(|name| files_below(&root().join(name)))
+    {
+        let Ok(text) = fs::read_to_string(&file) else { continue };
+        for found in
+            text.lines().filter(|line| line.contains(".md")).flat_map(|line| link.captures_iter(line))
+        {
+            links.insert((found[1].to_owned(), found.get(2).map(|at| at.as_str().to_owned())), file.clone());
+        }
+    }
+    assert!(links.len() > 50, "{links:?}");
+    for ((page, anchor), file) in links {
+        let text = fs::read_to_string(manual.path().join(&page));
+        let text = text.unwrap_or_else(|why| panic!("{} names {page}: {why}", file.display()));
+        let Some(anchor) = anchor else { continue };
+        let mut headings = text.lines().filter(|line| line.starts_with('#'));
+        assert!(headings.any(|line| anchor_of(line) == anchor), "{} names {page}#{anchor}", file.display());
     }
 }
 
