@@ -9,6 +9,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use crate::common::error::CommandError;
+use crate::types::text_file::TextFile;
 
 /// Maximum size of a list, in bytes. It has room for a plan with ten million paths.
 const LIST_BYTES: u64 = 1 << 30;
@@ -42,9 +43,11 @@ pub(crate) fn read_list<E: Display>(
         let why = "the list exceeds 1 GiB; check the name of the file";
         return Err(CommandError::Usage(format!("{}: {why}", file.display())));
     }
-    for (number, line) in (1_u64..).zip(decode(bytes).replace("\r\n", "\n").split(['\n', '\r'])) {
+    let text = TextFile::new(&bytes).lossy().replace("\r\n", "\n");
+    for (number, line) in (1_u64..).zip(text.split(['\n', '\r'])) {
         let refuse =
             |why: &dyn Display| CommandError::Usage(format!("{}: line {number}: {why}", file.display()));
+        // Lists that were concatenated have their byte order marks in the middle.
         let line = line.trim_start_matches('\u{feff}').trim();
         // UTF-16 without a byte order mark has a NUL in each ASCII character.
         if line.contains('\0') || (line.contains(char::REPLACEMENT_CHARACTER) && !line.starts_with('#')) {
@@ -60,20 +63,6 @@ pub(crate) fn read_list<E: Display>(
         }
     }
     Ok(())
-}
-
-/// Decodes the text, with U+FFFD in place of anything that is invalid.
-fn decode(bytes: Vec<u8>) -> String {
-    let unit: fn([u8; 2]) -> u16 = match bytes.as_slice() {
-        [0xff, 0xfe, ..] if bytes.len().is_multiple_of(2) => u16::from_le_bytes,
-        [0xfe, 0xff, ..] if bytes.len().is_multiple_of(2) => u16::from_be_bytes,
-        _ => {
-            return String::from_utf8(bytes)
-                .unwrap_or_else(|e| String::from_utf8_lossy(e.as_bytes()).into_owned());
-        }
-    };
-    let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
-    char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 
 #[cfg(test)]

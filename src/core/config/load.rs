@@ -21,6 +21,7 @@ use super::jaas::{Jaas, parse_jaas};
 use super::java_paths;
 use super::java_values;
 use super::keys::{self, ConfigValueKind, Key, PREFIX};
+use super::myid::parse_myid;
 use super::parsed_values::ParsedValues;
 use super::properties::{PropertyEntry, decode_text};
 use super::quorum::{self, Ensemble, version_of_file_name};
@@ -429,16 +430,7 @@ impl ConfigLoader<'_> {
         match self.files.read(&path, CONFIG_MAX_BYTES) {
             Ok(None) => {}
             Ok(Some(bytes)) => {
-                let number = decode_text(&bytes).map_err(|bad| bad.explain()).and_then(|text| {
-                    let first = text.lines().next().unwrap_or_default().trim();
-                    // ZooKeeper stores server ids in a signed 64-bit integer.
-                    let id = first.parse().ok().filter(|&id: &u64| i64::try_from(id).is_ok());
-                    id.ok_or((
-                        "the file does not contain a valid server id".to_owned(),
-                        "put a number such as 1 on its first line",
-                    ))
-                });
-                match number {
+                match parse_myid(&bytes).map_err(|bad| bad.explain()) {
                     Ok(id) => settings.quorum.my_id = Some(id),
                     Err((what, remedy)) if settings.quorum.is_distributed() => {
                         self.out.findings.error(&location, "", what, remedy);

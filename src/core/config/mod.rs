@@ -26,6 +26,7 @@ mod java_paths;
 mod java_values;
 pub mod keys;
 pub mod load;
+pub mod myid;
 pub(crate) mod parsed_values;
 pub mod properties;
 pub mod quorum;

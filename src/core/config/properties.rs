@@ -14,6 +14,7 @@
 //!   value.
 
 use crate::limits::CONFIG_MAX_BYTES;
+use crate::types::text_file::{TextFile, Utf16};
 
 /// One `key=value` entry.
 #[derive(Clone, PartialEq, Eq)]
@@ -137,25 +138,21 @@ pub fn decode_text(bytes: &[u8]) -> Result<String, BadProperties> {
     if bytes.len() > CONFIG_MAX_BYTES {
         return Err(BadProperties::TooLarge(bytes.len()));
     }
-    let (_, bytes) = bytes.split_at(byte_order_mark(bytes)?);
+    let bytes = TextFile::new(bytes).bytes().map_err(|Utf16| BadProperties::Utf16)?;
     Ok(match std::str::from_utf8(bytes) {
         Ok(text) => text.to_owned(),
         Err(_) => bytes.iter().map(|&b| char::from(b)).collect(),
     })
 }
 
-/// Returns the length of the UTF-8 byte order mark at the start of a file, or 0 if there is none.
-///
-/// # Errors
-///
-/// Returns [`BadProperties::Utf16`] if the file starts with a UTF-16 byte order mark, or if one of its first
-/// two bytes is zero. An ASCII character has a zero byte in UTF-16, whereas a UTF-8 text file contains none.
-pub fn byte_order_mark(start: &[u8]) -> Result<usize, BadProperties> {
-    match start {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => Err(BadProperties::Utf16),
-        [0xef, 0xbb, 0xbf, ..] => Ok(3),
-        _ => Ok(0),
-    }
+/// Escapes text for a properties file, including the characters in `special`.
+pub fn escape(text: &str, special: &str) -> String {
+    let escape_unit = |unit: u16| match char::from_u32(unit.into()) {
+        Some(c) if c == '\\' || special.contains(c) => format!("\\{c}"),
+        Some(c @ ' '..='~') => c.to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    text.encode_utf16().map(escape_unit).collect()
 }
 
 /// Iterates over lines that end with LF, CR or CRLF, numbered from 1. Java's documentation calls these

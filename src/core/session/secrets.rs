@@ -76,7 +76,7 @@ impl SessionSecrets {
 
     pub fn parse(text: &str) -> Result<SessionSecrets, SecretsError> {
         let mut secrets = Vec::new();
-        for (index, line) in text.trim_start_matches('\u{feff}').lines().map(str::trim).enumerate() {
+        for (index, line) in text.lines().map(str::trim).enumerate() {
             match line {
                 ZOOKEEPER => secrets.push(Derivation::ZooKeeper),
                 _ if line.is_empty() || line.starts_with('#') => {}
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn layout_is_ignored_and_unusable_files_are_refused() {
         let parse = SessionSecrets::parse;
-        assert_eq!(parse(&format!("\u{feff}# {SECRET}\r\n\r\n {SECRET} \r\n")), parse(SECRET));
+        assert_eq!(parse(&format!("# {SECRET}\r\n\r\n {SECRET} \r\n")), parse(SECRET));
         assert_eq!(parse("zookeeper\nshort"), Err(SecretsError::TooShort(2)));
         assert!(parse(&format!("{SECRET}\nzookeeper\n{SECRET}+/==")).unwrap().are_well_formed());
         for line in [format!("{SECRET} # new"), format!("{SECRET},{SECRET}"), format!("secret={SECRET}")] {

@@ -30,6 +30,7 @@ pub(crate) mod session_end;
 pub mod stages;
 pub(crate) mod stat;
 pub mod text;
+pub mod text_file;
 pub(crate) mod time;
 pub mod usage;
 pub(crate) mod zxid;

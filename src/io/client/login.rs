@@ -19,9 +19,10 @@ use super::error::ClientError;
 use crate::client::properties;
 use crate::config::Secret;
 use crate::config::jaas::{parse_jaas, path};
+use crate::config::properties::decode_text;
 use crate::kerberos::digest_md5::CLIENTS;
 use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
-use crate::limits::CONFIG_MAX_BYTES;
+use crate::types::text_file::TextFile;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -151,7 +152,7 @@ impl LoginOptions {
                     .as_ref()
                     .ok_or_else(|| login_error("--user requires --password-file"))?;
                 let bytes = read(file).map_err(|e| login_error(&format!("{}: {e}", file.display())))?;
-                let text = String::from_utf8(bytes).map_err(|_| {
+                let text = TextFile::new(&bytes).utf8().ok_or_else(|| {
                     login_error(&format!("{}: the password is not valid UTF-8", file.display()))
                 })?;
                 let password = Secret::new(text.trim_end_matches(['\r', '\n']));
@@ -182,10 +183,7 @@ impl LoginOptions {
         let file = path(file.trim_start_matches('='));
         let at = |what: String| login_error(&format!("{}: {what}", file.display()));
         let bytes = read(&file).map_err(|e| at(e.to_string()))?;
-        if bytes.len() > CONFIG_MAX_BYTES {
-            return Err(at(format!("the file is larger than the limit of {CONFIG_MAX_BYTES} bytes")));
-        }
-        let text = String::from_utf8_lossy(&bytes);
+        let text = decode_text(&bytes).map_err(|bad| at(bad.to_string()))?;
         let property = |name: &str| self.property(name).map(str::to_owned);
         let jaas = parse_jaas(&text, &property)
             .map_err(|e| at(format!("line {}: expected {}", e.line, e.expected)))?;

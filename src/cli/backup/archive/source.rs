@@ -12,6 +12,7 @@ use super::open::{Archive, is_folder};
 use super::plan::{self, Access, BackupPlan, PlannedMember};
 use crate::common::error::CommandError;
 use crate::common::progress::Progress;
+use crate::config::myid::parse_myid;
 use crate::disk::Disk as _;
 use crate::limits::SMALL_FILE_BYTES;
 use crate::os::clock;
@@ -124,9 +125,10 @@ pub(crate) fn read_source(disk: &RealDisk, dirs: &Dirs) -> Source {
         let bytes = disk.read_small(&path, SMALL_FILE_BYTES).ok()?;
         Some(String::from_utf8_lossy(&bytes).lines().next()?.trim().to_owned())
     };
+    let myid = disk.read_small(&dirs.data().join("myid"), SMALL_FILE_BYTES).ok();
     let epoch = |name: &str| line(dirs.snap().join(name))?.parse().ok();
     Source {
-        myid: line(dirs.data().join("myid")).filter(|id| id.parse::<u64>().is_ok()),
+        myid: myid.and_then(|bytes| parse_myid(&bytes).ok()).map(|id| id.to_string()),
         current_epoch: epoch(names::CURRENT_EPOCH),
         accepted_epoch: epoch(names::ACCEPTED_EPOCH),
     }

@@ -24,10 +24,12 @@ use crate::backup::point_in_time::ReplayRange;
 use crate::common::error::CommandError;
 use crate::common::owner::{act_as_owner, as_invoking_user};
 use crate::common::progress::Progress;
+use crate::config::myid::parse_myid;
 use crate::disk::Disk;
 use crate::os::disk::RealDisk;
 use crate::storage::names::{self, Dirs};
 use crate::storage::recover::lock_dirs;
+use crate::types::text_file::TextFile;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -110,10 +112,10 @@ pub(crate) fn myid_to_write(
 ) -> Result<Option<(PathBuf, String)>, CommandError> {
     let Some(id) = wanted else { return Ok(None) };
     let path = dirs.data().join("myid");
-    match fs::read_to_string(&path) {
-        Ok(text) if text.trim() == id.to_string() => Ok(None),
-        Ok(text) => {
-            let has = crate::common::error::sanitize(text.trim());
+    match fs::read(&path) {
+        Ok(bytes) if parse_myid(&bytes) == Ok(id) => Ok(None),
+        Ok(bytes) => {
+            let has = crate::common::error::sanitize(TextFile::new(&bytes).lossy().trim());
             Err(CommandError::Refused(format!(
                 "{} contains the server ID {has}, but --myid is {id}; nothing was changed",
                 path.display()

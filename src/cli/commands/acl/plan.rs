@@ -8,7 +8,7 @@
 use crate::acl::text::is_masked;
 use crate::acl::text::{PERMISSIONS, letters};
 use crate::common::error::{CommandError, sanitize};
-use crate::config::properties::byte_order_mark;
+use crate::types::text_file::{TextFile, Utf16};
 use crate::types::{Acl, Id, path, perms};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
@@ -154,10 +154,10 @@ fn open(file: &Path) -> Result<impl BufRead, CommandError> {
     }
     let mut lines = BufReader::new(open.take(ACL_PLAN_BYTES as u64));
     let start = lines.fill_buf().map_err(|e| CommandError::named_file("cannot read", file, &e))?;
-    let mark = byte_order_mark(start).map_err(|bad| {
-        let (what, remedy) = bad.explain();
-        CommandError::Usage(format!("{}: {what}: {remedy}", file.display()))
+    let text = TextFile::new(start).bytes().map_err(|Utf16| {
+        CommandError::Usage(format!("{}: the file is encoded as UTF-16: save it as UTF-8", file.display()))
     })?;
+    let mark = start.len() - text.len();
     lines.consume(mark);
     Ok(lines)
 }

@@ -14,6 +14,7 @@ use crate::config::access::{
     AccessKeyError, AccessKeys, AccessSettings, PERMISSION_NAMES, Policy, PolicyMode, parse_clients,
     parse_paths,
 };
+use crate::config::properties::escape;
 use crate::config::selector::Selector;
 use crate::types::path::is_at_or_below;
 use crate::types::perms;
@@ -201,16 +202,6 @@ fn join(items: &BTreeSet<String>) -> String {
 fn parse(keys: &AccessKeys) -> (AccessSettings, Vec<(String, AccessKeyError)>) {
     let values: Vec<String> = keys.values().map(join).collect();
     AccessSettings::parse(keys.keys().cloned().zip(values.iter().map(String::as_str)))
-}
-
-/// Escapes text for a properties file, including the characters in `special`.
-fn escape(text: &str, special: &str) -> String {
-    let escape_unit = |unit: u16| match char::from_u32(unit.into()) {
-        Some(c) if c == '\\' || special.contains(c) => format!("\\{c}"),
-        Some(c @ ' '..='~') => c.to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    text.encode_utf16().map(escape_unit).collect()
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ use super::layout::{ContainerLayout, ImageFlavor, Volumes};
 use super::members::MemberHosts;
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::ContainerEnv;
+use crate::config::myid::parse_myid;
 use crate::config::properties::parse_properties;
 use crate::config::sources::FLAG_VARIABLES;
 use crate::storage::names;
@@ -181,7 +182,7 @@ fn prepare_id(path: &Path, members: &MemberHosts, variables: &ContainerEnv) -> R
     if !path.exists() {
         return create_file(path, &format!("{}\n", members.own_id_or_default(variables)?));
     }
-    let existing = fs::read_to_string(path).ok().and_then(|text| text.trim().parse::<u64>().ok());
+    let existing = fs::read(path).ok().and_then(|bytes| parse_myid(&bytes).ok());
     if let (Some(existing), Ok(Some(expected))) = (existing, members.own_id(variables))
         && existing != expected
     {

@@ -20,9 +20,11 @@ use super::{kdcs, keytab, principals};
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
 };
+use crate::config::properties::decode_text;
 use crate::config::suggest::nearest;
 use crate::host::server_config::qualified;
 use crate::kerberos::keytab_of;
+use crate::types::text_file::TextFile;
 
 /// The vendor of the Java runtime that reads the file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -121,13 +123,26 @@ fn keytab_principal(
 }
 
 fn read(file: &Path, report: &mut DoctorReport) -> Option<Jaas> {
-    let text = match fs::read(file) {
-        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+    let bytes = fs::read(file).map_err(|why| why.to_string());
+    let text = match bytes
+        .as_deref()
+        .map_err(String::clone)
+        .and_then(|b| decode_text(b).map_err(|bad| bad.to_string()))
+    {
+        Ok(text) => text,
         Err(why) => {
             report.add_finding(Finding::error(Doc::JaasFile, format!("{}: {why}", file.display())));
             return None;
         }
     };
+    if bytes.is_ok_and(|bytes| TextFile::new(&bytes).has_byte_order_mark()) {
+        let what = format!(
+            "{}: Oxkeeper ignores the byte order mark at its start, but Java does not",
+            file.display()
+        );
+        let remedy = "save the file as UTF-8 without a byte order mark";
+        report.add_finding(Finding::warning(Doc::JaasFile, what).with_remedy(remedy));
+    }
     // The system properties of the Java program are unknown here, so leave each `${name}` unexpanded.
     match parse_jaas(&text, &|name| Some(format!("${{{name}}}"))) {
         Ok(jaas) => Some(jaas),

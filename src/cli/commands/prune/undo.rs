@@ -22,14 +22,13 @@ use serde::{Deserialize, Serialize};
 use crate::backup::live::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
 use crate::common::error::{CommandError, sanitize};
+use crate::types::text_file::TextFile;
 use crate::types::{Acl, Id, Stat};
 
 /// Maximum size of an undo record, in bytes. It has room for 190 times the default `jute.maxbuffer`.
 const PRUNE_RECORD_BYTES: u64 = 256 << 20;
 
 const HEADER: &[u8] = b"oxkeeper prune undo 1\n";
-
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The place of a line in an undo file.
 pub(super) struct Position {
@@ -164,7 +163,7 @@ impl UndoReader {
             let read = (&mut reader).take(PRUNE_RECORD_BYTES).read_until(b'\n', &mut line);
             let length = read.map_err(|e| CommandError::named_file("cannot read", &self.path, &e))? as u64;
             let is_complete = line.ends_with(b"\n") || length == PRUNE_RECORD_BYTES;
-            let text = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line).trim_ascii_end();
+            let text = TextFile::new(&line).bytes().unwrap_or(&line).trim_ascii_end();
             let is_header =
                 if is_complete { text == HEADER.trim_ascii_end() } else { HEADER.starts_with(&line) };
             if offset == 0 && !is_header {

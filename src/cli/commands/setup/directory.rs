@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 
 use super::error::SetupError;
 use super::plan::{HOSTS, Member, SetupPlan};
+use crate::config::myid::parse_myid;
 use crate::limits::TLS_STORE_BYTES;
 use crate::tls::store::read_bounded;
 
@@ -208,10 +209,7 @@ impl Directory {
             let host = name.to_string_lossy().parse().map_err(|why| SetupError::unusable(&folder, why))?;
             let myid = folder.join("myid");
             let text = self.require(Path::new(HOSTS).join(name).join("myid"))?;
-            let id = String::from_utf8_lossy(&text)
-                .trim()
-                .parse()
-                .map_err(|why| SetupError::unusable(&myid, why))?;
+            let id = parse_myid(&text).map_err(|why| SetupError::unusable(&myid, why))?;
             if let Some(other) = members.iter().find(|member| member.id == id) {
                 return Err(SetupError::unusable(&myid, format!("{} has the same server ID", other.host)));
             }

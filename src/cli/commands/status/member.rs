@@ -10,6 +10,7 @@ use super::problems;
 use crate::client::{ClientError, ConnectString, HostPort};
 use crate::common::exit::ExitStatus;
 use crate::config::flags::{JvmFlag, parse_flags};
+use crate::config::myid::parse_myid;
 use crate::config::properties::parse_properties;
 use crate::control::problem::Impact;
 use crate::ensemble::connection::probe::{ProbeFailure, Prober};
@@ -171,7 +172,7 @@ fn endpoint_from_server_line(
     say: &mut dyn FnMut(&str),
 ) -> Option<MemberEndpoint> {
     let file = config.get("dataDir").map(|d| Path::new(d).join("myid"));
-    let id = file.and_then(|f| std::fs::read_to_string(f).ok()).and_then(|t| t.trim().parse::<u64>().ok());
+    let id = file.and_then(|f| std::fs::read(f).ok()).and_then(|bytes| parse_myid(&bytes).ok());
     let Some(id) = id else {
         say("myid could not be determined, will not able to locate clientPort in the server configs.");
         return None;

@@ -40,6 +40,7 @@ use crate::host::configuration::{
 };
 use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
+use crate::types::text_file::TextFile;
 pub(crate) use addresses::{Transport, identify, member_addresses};
 pub(crate) use credentials::is_shared;
 pub(crate) use full_names::is_local;
@@ -368,11 +369,13 @@ impl ConnectionConfig {
     pub(crate) fn identity(&self) -> Result<Option<(String, Secret)>, ClientError> {
         let Some(file) = &self.auth_file else { return Ok(None) };
         let wrong = |what: &dyn std::fmt::Display| ClientError::Config(format!("{}: {what}", file.display()));
-        let text = Secret::new(std::fs::read_to_string(file).map_err(|error| wrong(&error))?);
-        let (scheme, auth) =
-            text.reveal().trim_end().split_once(':').ok_or_else(|| {
-                wrong(&"expected the form scheme:credentials, such as digest:user:password")
-            })?;
+        let bytes = zeroize::Zeroizing::new(std::fs::read(file).map_err(|error| wrong(&error))?);
+        let text =
+            TextFile::new(&bytes).utf8().ok_or_else(|| wrong(&"this is not UTF-8 text; save it as UTF-8"))?;
+        let (scheme, auth) = text
+            .trim_end()
+            .split_once(':')
+            .ok_or_else(|| wrong(&"expected the form scheme:credentials, such as digest:user:password"))?;
         Ok(Some((scheme.to_owned(), Secret::new(auth))))
     }
 

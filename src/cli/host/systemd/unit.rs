@@ -10,6 +10,7 @@ use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
 use super::host::Systemd;
+use crate::types::text_file::TextFile;
 
 /// The directories of system units, in the order of precedence.
 const DIRECTORIES: &str = "/etc/systemd/system:/run/systemd/system:/usr/local/lib/systemd/system:/usr/lib/systemd/system:/lib/systemd/system";
@@ -195,13 +196,13 @@ fn read(file: &Path) -> Option<String> {
     let mut bytes = Vec::new();
     match File::open(file).and_then(|file| file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => None,
-        _ => Some(String::from_utf8_lossy(&bytes).into_owned()),
+        _ => Some(TextFile::new(&bytes).lossy().into_owned()),
     }
 }
 
 /// Removes comments, and joins continued lines.
 fn logical_lines(text: &str) -> Vec<String> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.lines().map(str::trim);
     let lines: Vec<&str> = lines.filter(|line| !line.starts_with(['#', ';'])).collect();
     lines.join("\n").replace("\\\n", " ").lines().map(str::to_owned).collect()
 }
@@ -262,9 +263,11 @@ mod tests {
         unit.apply(
             "[Service]\nUser=one\nReadWritePaths=/gone\nEnvironment=\"A=b c\" D=e\n[Install]\nUser=no\n",
         );
-        unit.apply(
-            "\u{feff}[Service]\r\nReadWriteDirectories=\r\nReadWritePaths = /%i \\\r\n# note\r\n '/b c'",
-        );
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text =
+            "\u{feff}[Service]\r\nReadWriteDirectories=\r\nReadWritePaths = /%i \\\r\n# note\r\n '/b c'";
+        fs::write(&file, text).unwrap();
+        unit.apply(&read(file.path()).unwrap());
         assert_eq!(unit.value("User"), Some("one"));
         assert_eq!(unit.list("ReadWritePaths"), ["/a", "/b c"]);
         assert_eq!(unit.environment()["A"], "b c");

@@ -16,6 +16,7 @@ use crate::replica::Shared;
 use crate::server::failure::ServerFailure;
 use crate::session::{SessionPasswords, SessionSecrets};
 use crate::tls::store::read_bounded;
+use crate::types::text_file::TextFile;
 
 const MAX_FILE_BYTES: usize = 16 << 10;
 
@@ -33,8 +34,9 @@ fn read_file(file: &Path) -> Result<SessionSecrets, ServerFailure> {
     };
     let bytes =
         read_bounded(file, MAX_FILE_BYTES).map_err(|e| failure(&format!("{}: {}", e.problem, e.remedy)))?;
-    let text = std::str::from_utf8(&bytes)
-        .map_err(|_| failure("it is not text: generate a secret with `openssl rand -hex 32`"))?;
+    let text = TextFile::new(&bytes)
+        .utf8()
+        .ok_or_else(|| failure("it is not text: generate a secret with `openssl rand -hex 32`"))?;
     SessionSecrets::parse(text).map_err(|why| failure(&why.to_string()))
 }
 

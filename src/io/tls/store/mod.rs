@@ -37,6 +37,7 @@ use super::fips::FIPS;
 use crate::config::Secret;
 use crate::config::settings::TlsStoreSettings;
 use crate::limits::TLS_STORE_BYTES;
+use crate::types::text_file::TextFile;
 
 /// Maximum size of a password file, in bytes. A larger file is rejected.
 const TLS_PASSWORD_BYTES: usize = 4096;
@@ -145,9 +146,9 @@ pub fn read_bounded(file: &Path, most: usize) -> Result<Zeroizing<Vec<u8>>, TlsE
 pub(crate) fn password_of(store: &TlsStoreSettings) -> Result<Secret, TlsError> {
     let Some(path) = &store.password_path else { return Ok(store.password.clone()) };
     let bytes = read_bounded(path, TLS_PASSWORD_BYTES)?;
-    let text = std::str::from_utf8(&bytes)
-        .map_err(|_| TlsError::file(path, "is not valid UTF-8", "write the password as one line of UTF-8"))?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = TextFile::new(&bytes).utf8().ok_or_else(|| {
+        TlsError::file(path, "is not valid UTF-8", "write the password as one line of UTF-8")
+    })?;
     let line = text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n'));
     Ok(Secret::new(line.unwrap_or(text)))
 }

@@ -24,6 +24,7 @@ use super::{BadStore, Entries, KeyEntry, bundle, ciphers};
 use crate::config::Secret;
 use crate::limits::TLS_STORE_ENTRIES;
 use crate::types::der::{Der, OID, SEQUENCE};
+use crate::types::text_file::TextFile;
 
 const BEGIN: &str = "-----BEGIN ";
 /// The longest line of Base64 that all PEM parsers accept.
@@ -90,6 +91,7 @@ pub(crate) fn normalize(bytes: &[u8]) -> Result<Zeroizing<Vec<u8>>, BadStore> {
     let mut in_headers = false;
     // A line may end with LF, CRLF or CR.
     for line in lossy.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r')) {
+        // Files that were concatenated have their byte order marks in the middle.
         let line = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
         // If two files were concatenated without a line break, a `BEGIN` marker is in the middle of a line.
         let (line, next) = line.split_at(line.rfind(BEGIN).unwrap_or(0));
@@ -119,17 +121,13 @@ fn diagnose_non_pem(bytes: &[u8]) -> BadStore {
 
 /// Returns an error if the file is empty or encoded as UTF-16. Either explains why no PEM section was found.
 pub(crate) fn diagnose_empty_or_utf16(bytes: &[u8]) -> Option<BadStore> {
-    match bytes {
-        _ if bytes.trim_ascii().is_empty() => Some(BadStore::Malformed("is empty")),
-        // UTF-16 starts with a byte-order mark, or with an ASCII character that is padded with a zero byte.
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] | [1..=0x7f, 0, ..] => {
-            Some(BadStore::Unsupported(
-                "is encoded as UTF-16, which is not valid for PEM",
-                "convert it with iconv -f UTF-16 -t UTF-8 FILE",
-            ))
-        }
-        _ => None,
+    if bytes.iter().all(|byte| byte.is_ascii_whitespace() || *byte == 0) {
+        return Some(BadStore::Malformed("is empty"));
     }
+    TextFile::new(bytes).bytes().is_err().then_some(BadStore::Unsupported(
+        "is encoded as UTF-16, which is not valid for PEM",
+        "convert it with iconv -f UTF-16 -t UTF-8 FILE",
+    ))
 }
 
 /// Returns the DER-encoded certificates in normalized PEM text.

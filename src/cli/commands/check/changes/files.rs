@@ -10,6 +10,7 @@ use crate::config::Settings;
 use crate::config::keys::CLIENT_TLS;
 use crate::kerberos::keytab_of;
 use crate::tls::material::{self, Material};
+use crate::types::text_file::TextFile;
 
 pub(super) fn serves_tls(settings: &Settings) -> bool {
     settings.client.secure_client_port.is_some() || settings.client.port_unification
@@ -50,9 +51,10 @@ fn keeps_contents(keytab: &Path, draft: &Draft) -> bool {
 
 fn keeps_secrets(file: &Path, draft: &Draft) -> bool {
     let Some(new) = draft.replacement(file) else { return true };
-    let (Ok(old), Ok(new)) = (std::fs::read_to_string(file), std::fs::read_to_string(new)) else {
+    let (Ok(old), Ok(new)) = (std::fs::read(file), std::fs::read(new)) else {
         return false;
     };
+    let [Some(old), Some(new)] = [&old, &new].map(|bytes| TextFile::new(bytes).utf8()) else { return false };
     let mut secrets = old.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     secrets.all(|secret| new.lines().any(|line| line.trim() == secret))
 }

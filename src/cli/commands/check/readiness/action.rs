@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use crate::commands::check::names::ADMIN_SERVER;
 use crate::config::keys::Key;
+use crate::config::properties::escape;
 use crate::config::shell::SKIPPED_COMMAND;
 use crate::config::{Findings, Settings, Severity};
 
@@ -31,13 +32,7 @@ pub(in crate::commands::check) struct Action {
 impl Action {
     /// Adds a line for zoo.cfg, escaped for the properties format.
     pub(super) fn line(&mut self, key: &str, value: &str) -> &mut Action {
-        let escape = |c: char| match c {
-            '\\' => "\\\\".to_owned(),
-            ' '..='~' => c.to_string(),
-            _ => c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect(),
-        };
-        let escaped = |text: &str| text.chars().map(escape).collect::<String>();
-        self.add.push(format!("{}={}", escaped(key), escaped(value)));
+        self.add.push(format!("{}={}", escape(key, " =:"), escape(value, "")));
         self
     }
 }

@@ -15,6 +15,7 @@ use crate::commands::setup::error::SetupError;
 use crate::commands::setup::installer::DROP_INS;
 use crate::commands::setup::names::Host;
 use crate::commands::setup::session_secret::SESSION_SECRET;
+use crate::config::myid::parse_myid;
 use crate::config::quorum::parse_member;
 use crate::config::{LoadedConfig, Settings};
 use crate::host::configuration::ConfigArgs;
@@ -74,7 +75,7 @@ impl Description {
             return Err(refusal("a data directory is relative; write its absolute path"));
         }
         let myid = read_file(&settings.storage.data_dir.join("myid"))?;
-        let id = String::from_utf8_lossy(&myid).lines().next().and_then(|line| line.trim().parse().ok());
+        let id = parse_myid(&myid).ok();
         let servers = server_lines(settings.quorum.dynamic_config_file.as_deref().unwrap_or(config))?;
         let id = id.filter(|id| servers.contains_key(id));
         let id = id.ok_or_else(|| refusal("it has no server line for this member's myid; add one"))?;

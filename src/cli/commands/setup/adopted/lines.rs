@@ -5,8 +5,7 @@ use std::path::Path;
 use crate::commands::setup::directory::Directory;
 use crate::commands::setup::error::SetupError;
 use crate::config::properties::{BadProperties, parse_properties};
-
-const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+use crate::types::text_file::{TextFile, Utf16};
 
 #[derive(Clone)]
 pub(super) struct Setting {
@@ -50,8 +49,8 @@ impl Lines {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, BadProperties> {
-        let (mark, rest) =
-            bytes.split_at(if bytes.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 });
+        let rest = TextFile::new(bytes).bytes().map_err(|Utf16| BadProperties::Utf16)?;
+        let mark = &bytes[..bytes.len() - rest.len()];
         let continues_line = |this: &u8, next: &u8| *this != b'\n' && (*this != b'\r' || *next == b'\n');
         let lines: Vec<&[u8]> = rest.chunk_by(continues_line).collect();
         let mut parts = vec![Part::Comment(mark.to_vec())];
@@ -119,7 +118,8 @@ impl Lines {
 }
 
 fn end_line(text: &mut Vec<u8>) {
-    if text != BYTE_ORDER_MARK && text.last().is_some_and(|last| !b"\r\n".contains(last)) {
+    let body = TextFile::new(text).bytes().unwrap_or(text);
+    if body.last().is_some_and(|last| !b"\r\n".contains(last)) {
         text.push(b'\n');
     }
 }
