@@ -18,8 +18,8 @@ use crate::storage::StorageError;
 use crate::storage::log::follows;
 use crate::storage::log::walk::walk;
 use crate::txn::{self, Record, TxnDigest};
+use crate::types::Zxid;
 use crate::types::java::rfc3339;
-use crate::types::{Zxid, calendar};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::str::FromStr;
@@ -68,51 +68,9 @@ pub(crate) fn before(text: &str) -> Result<PointSpec, &'static str> {
     Ok(PointSpec::Zxid(Zxid(zxid.0 - 1)))
 }
 
-/// Parses a time of the form `2026-11-20T08:14:32[.123](Z|±hh:mm)` into milliseconds since the Unix epoch.
+/// Parses a time with an offset, such as `2026-11-20T08:14:32Z`, into milliseconds since the Unix epoch.
 pub(crate) fn parse_time(text: &str) -> Option<i64> {
-    let number = |from: usize, to: usize| {
-        let digits = text.get(from..to).filter(|d| d.bytes().all(|b| b.is_ascii_digit()))?;
-        digits.parse::<i64>().ok()
-    };
-    // Check the separators. A space is accepted in place of the `T`.
-    let marks: String = text.chars().take(19).filter(|c| !c.is_ascii_digit()).collect();
-    if !["--T::", "-- ::"].contains(&marks.as_str()) {
-        return None;
-    }
-    let mut rest = text.get(19..)?;
-    let mut millis = 0;
-    if let Some(fraction) = rest.strip_prefix('.') {
-        let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
-        // Pad or truncate the fraction to three digits to get milliseconds.
-        let text = format!("{:0<3}", fraction.get(..digits).filter(|d| !d.is_empty())?);
-        millis = text.get(..3)?.parse().ok()?;
-        rest = fraction.get(digits..)?;
-    }
-    let offset = match rest {
-        "Z" | "z" => 0,
-        _ => {
-            let sign = match rest.chars().next()? {
-                '+' => 1,
-                '-' => -1,
-                _ => return None,
-            };
-            let (hours, minutes) =
-                rest.get(1..)?.split_once(':').filter(|(h, m)| h.len() == 2 && m.len() == 2)?;
-            sign * (hours.parse::<u8>().ok()? as i64 * 60 + minutes.parse::<u8>().ok()? as i64)
-        }
-    };
-    let year = number(0, 4)?;
-    let month = number(5, 7)?;
-    let day = number(8, 10)?;
-    let hour = number(11, 13)?;
-    let minute = number(14, 16)?;
-    let second = number(17, 19)?;
-    // Second 60 is a leap second.
-    if !calendar::is_valid_date(year, month, day) || hour > 23 || minute > 59 || second > 60 {
-        return None;
-    }
-    let seconds = calendar::unix_seconds(year, month, day, hour, minute, second)?;
-    Some((seconds - offset * 60) * 1000 + millis)
+    text.parse().ok().map(jiff::Timestamp::as_millisecond)
 }
 
 /// A restore point, together with the archive members that are needed to reach it.
@@ -470,6 +428,9 @@ mod tests {
             ("2026-11-20T08:14:32.007Z", seconds + 7),
             ("2026-11-20T08:14:32.5Z", seconds + 500),
             ("2026-11-20T16:14:32+08:00", seconds),
+            ("2026-11-20T16:14+08", seconds - 32_000),
+            // During a leap second, the clock of Linux repeats second 59.
+            ("2026-11-20T08:14:60Z", seconds + 27_000),
             ("2026-11-20T03:44:32.1234-04:30", seconds + 123),
         ] {
             assert_eq!(at(text), Some(PointSpec::Time(time)), "{text}");

@@ -1,5 +1,7 @@
 //! Suggests the key that was probably meant when a configuration contains an unknown one.
 
+use strsim::osa_distance;
+
 use super::keys::{self, DOCUMENTED_ALIASES, PREFIX};
 use super::sources::SettingName;
 
@@ -32,69 +34,22 @@ pub(crate) fn suggestion(name: &SettingName) -> Option<String> {
 }
 
 /// Returns the candidate with the smallest edit distance to `wrong`, if it is close enough to be a plausible
-/// typo. A difference in case counts less than a different letter. In a tie, the first candidate is returned.
+/// typo. Differences in case only break a tie. If the tie remains, the first candidate is returned.
 pub fn nearest<'a>(wrong: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let wrong: Vec<char> = wrong.chars().take(MAX_NAME_LENGTH + 1).collect();
-    if wrong.is_empty() || wrong.len() > MAX_NAME_LENGTH {
+    let length = wrong.chars().take(MAX_NAME_LENGTH + 1).count();
+    if length == 0 || length > MAX_NAME_LENGTH {
         return None;
     }
-    // Allow one edit plus one per five characters, up to three. `distance` counts each edit as 2.
-    let limit = 2 * (1 + wrong.len() / 5).min(3);
-    let mut best: Option<(usize, &str)> = None;
-    for candidate in candidates {
-        // The difference in length is a lower bound on the number of edits, and rules out most candidates
-        // cheaply. Keys are ASCII, so their length in bytes equals their length in characters.
-        if candidate.len().abs_diff(wrong.len()) * 2 > limit {
-            continue;
-        }
-        let right: Vec<char> = candidate.chars().collect();
-        let limit = best.map_or(limit, |(d, _)| d);
-        let distance = distance(&wrong, &right, limit);
-        if distance <= limit && best.is_none_or(|(d, _)| distance < d) {
-            best = Some((distance, candidate));
-        }
-    }
-    best.map(|(_, candidate)| candidate)
-}
-
-/// Computes the edit distance between `a` and `b`. An insertion, deletion, substitution or swap of adjacent
-/// characters costs 2, and a difference in case costs 1.
-///
-/// Returns `limit + 1` as soon as the distance is known to exceed `limit`, which for most candidates is after
-/// a few characters.
-fn distance(a: &[char], b: &[char], limit: usize) -> usize {
-    // Only three rows of the distance matrix are kept: the current one and the two before it.
-    let mut before = vec![0; b.len() + 1];
-    let mut last: Vec<usize> = (0..=b.len()).map(|j| j * 2).collect();
-    let mut row = last.clone();
-    let mut previous_a = None;
-    let mut near = true;
-    for (i, &x) in a.iter().enumerate() {
-        row[0] = (i + 1) * 2;
-        for (j, &y) in b.iter().enumerate() {
-            let substitute = match () {
-                () if x == y => 0,
-                () if x.eq_ignore_ascii_case(&y) => 1,
-                () => 2,
-            };
-            let mut best = (last[j] + substitute).min(last[j + 1] + 2).min(row[j] + 2);
-            if j > 0 && previous_a == Some(y) && b[j - 1] == x {
-                best = best.min(before[j - 1] + 2);
-            }
-            row[j + 1] = best;
-        }
-        previous_a = Some(x);
-        // A swap refers back two rows, so the distance is certain to exceed the limit only when all values in
-        // two consecutive rows exceed it.
-        let was_near = near;
-        near = row.iter().any(|d| *d <= limit);
-        if !near && !was_near {
-            return limit + 1;
-        }
-        std::mem::swap(&mut before, &mut last);
-        std::mem::swap(&mut last, &mut row);
-    }
-    last[b.len()]
+    // Allow one edit plus one per five characters, up to three. Swapping two neighbors is one edit.
+    let limit = (1 + length / 5).min(3);
+    let lower_case = wrong.to_ascii_lowercase();
+    candidates
+        // The difference in length is a lower bound on the number of edits, and rules out most candidates cheaply.
+        .filter(|candidate| candidate.chars().count().abs_diff(length) <= limit)
+        .map(|candidate| (osa_distance(&lower_case, &candidate.to_ascii_lowercase()), candidate))
+        .filter(|(edits, _)| *edits <= limit)
+        .min_by_key(|(edits, candidate)| (*edits, osa_distance(wrong, candidate)))
+        .map(|(_, candidate)| candidate)
 }
 
 #[cfg(test)]
@@ -111,6 +66,7 @@ mod tests {
     fn typing_errors_find_their_key() {
         assert_eq!(near("ticktime"), Some("tickTime"));
         assert_eq!(near("tikcTime"), Some("tickTime"));
+        assert_eq!(near("DATALOGDIR"), Some("dataLogDir"));
         assert_eq!(near("datadir"), Some("dataDir"));
         assert_eq!(near("maxClientConns"), Some("maxClientCnxns"));
         assert_eq!(near("dataLogsDir"), Some("dataLogDir"));

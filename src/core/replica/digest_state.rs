@@ -26,7 +26,6 @@ use super::shared::Shared;
 use super::store::Store;
 use crate::lineage::Authorship;
 use crate::txn::{DIGEST_VERSION, Record};
-use crate::types::text::hex;
 use crate::types::{Zxid, mutant};
 use std::fmt;
 
@@ -54,7 +53,7 @@ impl Divergence {
     /// Returns the contents of the report file: a description, followed by the transaction's bytes in
     /// hexadecimal.
     pub(crate) fn report(&self) -> String {
-        format!("{self}\ntransaction {}\n", hex(&self.transaction))
+        format!("{self}\ntransaction {}\n", hex::encode(&self.transaction))
     }
 }
 

@@ -48,11 +48,6 @@ impl UtcTime {
     }
 }
 
-/// Returns whether the date exists and is in the years -9999 to 9999.
-pub fn is_valid_date(year: i64, month: i64, day: i64) -> bool {
-    date(year, month, day).is_some()
-}
-
 /// Converts a date and time in UTC to seconds since the Unix epoch. Returns `None` if the month does not
 /// exist, or if the year is outside -9999 to 9999.
 ///
@@ -98,7 +93,5 @@ mod tests {
         assert_eq!(unix_seconds(2026, 4, 31, 23, 59, 60), unix_seconds(2026, 5, 2, 0, 0, 0));
         assert_eq!(unix_seconds(2026, 13, 1, 0, 0, 0), None);
         assert_eq!(unix_seconds(2026, 1, i64::MAX, 0, 0, 0), None);
-        assert!(is_valid_date(2000, 2, 29));
-        assert!(!is_valid_date(1900, 2, 29));
     }
 }

@@ -24,17 +24,6 @@ pub fn is_printable_ascii(text: &str) -> bool {
     text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
 }
 
-/// Returns the lower-case hexadecimal digits of `bytes`.
-pub fn hex_digits(bytes: &[u8]) -> impl Iterator<Item = u8> {
-    let digit = |nibble: u8| b"0123456789abcdef"[usize::from(nibble)];
-    bytes.iter().flat_map(move |byte| [digit(byte >> 4), digit(byte & 0xf)])
-}
-
-/// Formats bytes as lower-case hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    hex_digits(bytes).map(char::from).collect()
-}
-
 /// Escapes one value, so that it stays within its line and its tab-separated column.
 pub fn escape(value: &str) -> Cow<'_, str> {
     escape_where(value, is_control)

@@ -21,7 +21,6 @@ use openssl::sha::Sha256;
 use super::fields::RecordFields;
 use super::layout::Layout;
 use crate::limits::AUDIT_LINE;
-use crate::types::text::{hex, hex_digits};
 
 /// A position in the hash chain: the number and the hash of one record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -41,16 +40,14 @@ impl ChainLink {
     pub(crate) fn parse(text: &str) -> Option<ChainLink> {
         let (number, hash) = text.split_once(':')?;
         let plain = number.bytes().all(|b| b.is_ascii_digit()) && (number == "0" || !number.starts_with('0'));
-        // Check every digit here, because `from_str_radix` accepts a sign. The hash digits are not part of
-        // the hashed text, so a change from `0a` to `+a` would otherwise go unnoticed.
+        // Check every digit here, because `hex` also accepts upper case. The hash digits are not part of
+        // the hashed text, so a change from `0a` to `0A` would otherwise go unnoticed.
         let digits = hash.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
         if !plain || hash.len() != 64 || !digits {
             return None;
         }
         let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(hash.as_bytes().chunks_exact(2)) {
-            *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-        }
+        hex::decode_to_slice(hash, &mut bytes).ok()?;
         Some(ChainLink { number: number.parse().ok()?, hash: bytes })
     }
 
@@ -68,7 +65,7 @@ impl ChainLink {
 
 impl fmt::Display for ChainLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.number, hex(&self.hash))
+        write!(f, "{}:{}", self.number, hex::encode(self.hash))
     }
 }
 
@@ -95,7 +92,9 @@ pub fn append(out: &mut Vec<u8>, layout: Layout, record: &str, last: &mut ChainL
     out.extend_from_slice(before.as_bytes());
     let _ = write!(out, "{}:", last.number.saturating_add(1));
     let link = last.successor(out.get(start..).unwrap_or_default());
-    out.extend(hex_digits(&link.hash));
+    let mut digits = [0; 64];
+    hex::encode_to_slice(link.hash, &mut digits).expect("two digits for each byte");
+    out.extend_from_slice(&digits);
     out.extend_from_slice(behind.as_bytes());
     out.push(b'\n');
     *last = link;

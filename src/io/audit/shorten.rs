@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::limits::{AUDIT_DIGEST_IDENTITIES, AUDIT_PATH, AUDIT_TEXT};
 use crate::types::audit_event::{AuditedPart, Decision};
-use crate::types::text::{hex, is_control};
+use crate::types::text::is_control;
 use crate::types::{Acl, Id};
 
 /// Maximum size of one ACL in an audit record, in bytes, which is enough for a few hundred entries. Further
@@ -67,7 +67,7 @@ fn truncate_text(text: &str, limit: usize) -> Cow<'_, str> {
 /// the full path, so that different znodes remain distinguishable.
 pub(crate) fn path(path: &str) -> Cow<'_, str> {
     let Some(start) = prefix_if_too_long(path, AUDIT_PATH) else { return path.into() };
-    format!("{start}...(sha256 {})", hex(&Sha256::digest(path))).into()
+    format!("{start}...(sha256 {})", hex::encode(Sha256::digest(path))).into()
 }
 
 /// Returns a copy of `id` in which the name is shortened and the password hash of a digest identity is

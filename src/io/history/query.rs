@@ -11,7 +11,6 @@ use super::session::SessionRecord;
 use crate::limits::TIMELINE_REQUEST_BYTES;
 use crate::types::java::rfc3339;
 use crate::types::path::{HISTORY_PREFIX, is_at_or_below};
-use crate::types::text::hex;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
@@ -130,14 +129,13 @@ pub enum HistoryRequest {
 
 impl HistoryRequest {
     pub fn to_path(&self) -> String {
-        format!("{HISTORY_PREFIX}{}", hex(&serde_json::to_vec(self).unwrap_or_default()))
+        format!("{HISTORY_PREFIX}{}", hex::encode(serde_json::to_vec(self).unwrap_or_default()))
     }
 
     pub(crate) fn from_path(path: &str) -> Option<HistoryRequest> {
-        let hex = path.strip_prefix(HISTORY_PREFIX).filter(|hex| hex.len() <= TIMELINE_REQUEST_BYTES)?;
-        let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-        let json: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
-        serde_json::from_slice(&json).ok()
+        let digits =
+            path.strip_prefix(HISTORY_PREFIX).filter(|digits| digits.len() <= TIMELINE_REQUEST_BYTES)?;
+        serde_json::from_slice(&hex::decode(digits).ok()?).ok()
     }
 }
 

@@ -132,9 +132,7 @@ fn push_escaped(bytes: &[u8], into: &mut String) -> Result<(), InvalidSubject> {
 
 fn push_hex(bytes: &[u8], into: &mut String) {
     into.push('#');
-    for byte in bytes {
-        let _ = write!(into, "{byte:02x}"); // Writing to a `String` cannot fail.
-    }
+    into.push_str(&hex::encode(bytes));
 }
 
 /// Appends an OID in dotted decimal notation.

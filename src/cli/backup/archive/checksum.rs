@@ -11,7 +11,6 @@ use crate::common::error::CommandError;
 use crate::common::limits::ARCHIVE_BLOCK;
 use crate::disk::{Disk, DiskFile};
 use crate::os::clock;
-use crate::types::text::hex;
 use crate::types::{Instant, Rate, TokenBucket};
 use sha2::{Digest as _, Sha256};
 use std::io::{self, Write};
@@ -71,7 +70,7 @@ impl MemberHasher {
         if self.in_block > 0 {
             self.close_block();
         }
-        FileSums { name, size: self.size, sha256: hex(&self.sha.finalize()), blocks: self.blocks }
+        FileSums { name, size: self.size, sha256: hex::encode(self.sha.finalize()), blocks: self.blocks }
     }
 }
 
@@ -234,7 +233,7 @@ mod tests {
         let whole = of(bytes.len());
         assert_eq!((whole.blocks.len(), whole.size), (3, bytes.len() as u64));
         assert_eq!(whole.blocks[2], crc32fast::hash(&bytes[2 * ARCHIVE_BLOCK..]));
-        assert_eq!(whole.sha256, hex(&Sha256::digest(&bytes)));
+        assert_eq!(whole.sha256, hex::encode(Sha256::digest(&bytes)));
         assert_eq!(of(4096), whole);
         assert_eq!(of(1_000_003), whole);
     }

@@ -12,7 +12,6 @@ use crate::common::limits::{ARCHIVE_BLOCK, ARCHIVE_MANIFEST_BYTES, ARCHIVE_MEMBE
 use crate::storage::log::follows;
 use crate::storage::names::{log_zxid, snapshot_zxid};
 use crate::types::Zxid;
-use crate::types::text::hex;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest as _, Sha256};
 
@@ -213,7 +212,7 @@ impl Manifest {
     /// Returns the SHA-256 of the manifest's compact JSON form, which does not depend on the file's
     /// whitespace.
     fn checksum(&self) -> String {
-        hex(&Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
+        hex::encode(Sha256::digest(serde_json::to_vec(self).unwrap_or_default()))
     }
 
     /// Parses and validates the contents of `manifest.json`.

@@ -22,7 +22,6 @@ use crate::storage::{SnapshotFile, StorageError};
 use crate::txn;
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
 use crate::types::Zxid;
-use crate::types::text::hex;
 use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
@@ -102,7 +101,7 @@ fn verify_checksums<D: Disk>(
         pace.consume(n);
         progress.set_offset(at);
     }
-    if at != f.size || hex(&sha.finalize()) != f.sha256.to_ascii_lowercase() {
+    if at != f.size || hex::encode(sha.finalize()) != f.sha256.to_ascii_lowercase() {
         return Err(CommandError::archive(
             &f.name,
             0,

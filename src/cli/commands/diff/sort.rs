@@ -12,9 +12,8 @@ use super::row::{StatFields, ZnodeKind, ZnodeSummary, compare_paths};
 use crate::common::error::CommandError;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// Bytes of znodes that a comparison sorts in memory before it spills them to a temporary file.
@@ -84,17 +83,10 @@ impl Sorter {
     }
 }
 
-/// Creates a temporary file in `folder` and unlinks it, so that only the returned handle refers to it.
+/// Creates a temporary file in `folder` that has no name, so that only the returned handle refers to it.
 fn unlinked_temp_file(folder: &Path) -> Result<File, CommandError> {
-    let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|e| {
-        CommandError::Refused(format!("cannot generate a random name for a temporary file: {e}"))
-    })?;
-    let path = folder.join(format!(".oxkeeper-diff-{:016x}", u64::from_be_bytes(random)));
-    let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
-    let file = file.map_err(|e| CommandError::io("cannot create the temporary file", &path, &e))?;
-    std::fs::remove_file(&path).map_err(|e| CommandError::io("cannot remove", &path, &e))?;
-    Ok(file)
+    tempfile::tempfile_in(folder)
+        .map_err(|e| CommandError::io("cannot create a temporary file in", folder, &e))
 }
 
 /// A sorted sequence of znodes.

@@ -28,7 +28,6 @@ impl FromStr for TimeSpec {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<TimeSpec, Self::Err> {
-        let exact = || parse_time(text).or_else(|| Some(text.parse::<Timestamp>().ok()?.as_millisecond()));
         let journal = || DateTime::strptime("%Y %b %d %H:%M:%S%.f", format!("{LEAP_YEAR} {text}")).ok();
         // The parsers of local times would accept a zone and ignore it, and take a bare number for an hour.
         let has_only =
@@ -42,7 +41,7 @@ impl FromStr for TimeSpec {
         parse_age_ms(text)
             .ok()
             .map(TimeSpec::AgeMs)
-            .or_else(|| exact().map(TimeSpec::UnixMs))
+            .or_else(|| parse_time(text).map(TimeSpec::UnixMs))
             .or_else(|| utc().map(|time| TimeSpec::UnixMs(time.as_millisecond())))
             .or_else(|| civil(text).map(TimeSpec::Local))
             .or_else(|| journal().map(TimeSpec::WithoutYear))

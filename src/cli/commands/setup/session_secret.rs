@@ -3,8 +3,6 @@
 //! A comment in the file identifies the secret that a rotation introduces. Each step is therefore a single
 //! atomic write, and an operator can also make any of the steps by editing the file.
 
-use std::fmt::Write as _;
-
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
@@ -114,11 +112,7 @@ fn rotate(directory: &mut Directory, step: RotationStep) -> Result<(), SetupErro
 fn generate() -> Result<Zeroizing<String>, SetupError> {
     let mut bytes = Zeroizing::new([0_u8; 32]);
     openssl::rand::rand_bytes(&mut bytes[..])?;
-    let mut secret = Zeroizing::new(String::with_capacity(2 * bytes.len()));
-    for byte in bytes.iter() {
-        let _ = write!(secret, "{byte:02x}");
-    }
-    Ok(secret)
+    Ok(Zeroizing::new(hex::encode(&bytes[..])))
 }
 
 fn marker(new: &str) -> String {

@@ -1,8 +1,7 @@
 //! The building blocks that all console pages share: cells, tables and the page layout.
 
-use std::fmt::Write as _;
-
 use maud::{DOCTYPE, Markup, Render, html};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
@@ -24,14 +23,8 @@ const NAVIGATION: [(&str, &str); 5] = [
 
 /// Percent-encodes the value of a URL query parameter.
 pub(crate) fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len() + 8);
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'/' => out.push(char::from(byte)),
-            byte => _ = write!(out, "%{byte:02X}"),
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'/');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// A value to display in a table cell or in a list of facts.

@@ -94,12 +94,8 @@ fn md5(parts: &[&[u8]]) -> Result<[u8; 16], NoMd5> {
 }
 
 fn hex(bytes: [u8; 16]) -> [u8; 32] {
-    const DIGITS: [u8; 16] = *b"0123456789abcdef";
-    let digit = |n: u8| DIGITS.get(usize::from(n)).copied().unwrap_or(b'0');
     let mut out = [0; 32];
-    for (pair, byte) in out.chunks_exact_mut(2).zip(bytes) {
-        pair.copy_from_slice(&[digit(byte >> 4), digit(byte & 15)]);
-    }
+    hex::encode_to_slice(bytes, &mut out).expect("two digits for each byte");
     out
 }
 
