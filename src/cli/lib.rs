@@ -224,19 +224,6 @@ fn script_invocation() -> Option<Vec<String>> {
     container::SCRIPTS.contains(&name).then(|| words.collect())
 }
 
-/// Returns the command line. The arguments of the shell are converted from the locale's character set.
-fn arguments() -> Vec<OsString> {
-    let mut words: Vec<OsString> = std::env::args_os().collect();
-    if words.get(1).is_some_and(|command| command == "shell") {
-        for word in &mut words[2..] {
-            if let Some(text) = shell::locale::decode_input(word.as_encoded_bytes()) {
-                *word = text.into();
-            }
-        }
-    }
-    words
-}
-
 /// Runs the command given on this process's command line, and returns its exit status.
 pub fn main() -> ExitStatus {
     output::final_status(dispatch())
@@ -258,7 +245,14 @@ fn dispatch() -> ExitStatus {
     if let Some(words) = script_invocation() {
         return container::run(&words);
     }
-    let matches = help::grouped(CommandLine::command()).try_get_matches_from(arguments());
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    if words.get(1).is_some_and(|command| command == "shell")
+        && let Err(why) = shell::locale::convert_arguments(&mut words[2..])
+    {
+        eprintln!("oxkeeper shell: {why}");
+        return ExitStatus::Usage;
+    }
+    let matches = help::grouped(CommandLine::command()).try_get_matches_from(&words);
     match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => {
             if !line.command.keeps_umask() {
@@ -269,7 +263,7 @@ fn dispatch() -> ExitStatus {
         Err(e) => {
             output::check_write(e.print());
             if let Some(ContextValue::String(word)) = e.get(ContextKind::InvalidSubcommand)
-                && arguments().get(1).is_some_and(|first| first == word.as_str())
+                && words.get(1).is_some_and(|first| first == word.as_str())
             {
                 suggest_command(word);
             }
