@@ -51,7 +51,7 @@ pub(crate) fn children_of(client: Client) -> ChildLister {
 /// Returns the offset at which the word under the cursor starts, and its possible completions. `before` is
 /// the part of the line before the cursor.
 pub(crate) fn candidates(before: &str, children: &dyn Fn(&str) -> Vec<String>) -> (usize, Vec<String>) {
-    let start = before.trim_end_matches(|c: char| !c.is_whitespace()).len();
+    let start = before.trim_end_matches(|c: char| !super::options::is_separator(c)).len();
     let word = before.get(start..).unwrap_or_default();
     if !word.starts_with('/') {
         let names = COMMANDS.iter().map(|c| c.name).chain(["help"]).filter(|n| n.starts_with(word));

@@ -212,13 +212,19 @@ pub(crate) fn help(flags: CommandFlags) -> String {
     list.iter().map(|f| format!("{:width$}   {}\n", name(f), f.help)).collect()
 }
 
+/// Returns whether `c` separates words. These are the characters of Java's `\s`, so the spaces of Chinese text and
+/// non-breaking spaces belong to a name or a value.
+pub(super) fn is_separator(c: char) -> bool {
+    c.is_ascii_whitespace() || c == '\x0b'
+}
+
 /// Splits a line into words at whitespace. Single or double quotes at the start of a word group text that
 /// contains whitespace. As in `zkCli.sh`, a quote that is never closed is dropped.
 pub(crate) fn split_line(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut rest = line;
     loop {
-        rest = rest.trim_start();
+        rest = rest.trim_start_matches(is_separator);
         let Some(first) = rest.chars().next() else { return words };
         if first == '"' || first == '\'' {
             let inner = rest.get(1..).unwrap_or("");
@@ -230,7 +236,7 @@ pub(crate) fn split_line(line: &str) -> Vec<String> {
                 None => rest = inner,
             }
         } else {
-            let end = rest.find(char::is_whitespace).unwrap_or(rest.len());
+            let end = rest.find(is_separator).unwrap_or(rest.len());
             let (word, after) = rest.split_at(end);
             words.push(word.to_owned());
             rest = after;
@@ -252,8 +258,8 @@ pub(super) fn split_commands(text: &str) -> Vec<&str> {
                 start = at;
             }
             '"' | '\'' => at += rest.find(first).map_or(0, |end| end + 1),
-            _ if first.is_whitespace() => {}
-            _ => at += rest.find(char::is_whitespace).unwrap_or(rest.len()),
+            _ if is_separator(first) => {}
+            _ => at += rest.find(is_separator).unwrap_or(rest.len()),
         }
     }
     commands.push(&text[start..]);
@@ -301,6 +307,15 @@ mod tests {
         assert_eq!(words("set /a \"\""), ["set", "/a", ""]);
         assert_eq!(words("create /a it's"), ["create", "/a", "it's"]);
         assert!(words("   ").is_empty());
+    }
+
+    #[test]
+    fn only_ascii_white_space_separates_words() {
+        assert_eq!(
+            words("set\x0b/报表\u{3000}旧 \u{a0}10\u{a0}000"),
+            ["set", "/报表\u{3000}旧", "\u{a0}10\u{a0}000"]
+        );
+        assert_eq!(split_commands("set /a b\u{3000}'c\nget /a'").len(), 2);
     }
 
     #[test]

@@ -108,6 +108,7 @@ pub(crate) const COMMANDS: &[ShellCommand] = &[
         usage: "[-v version] path",
         flags: flags(&[flag_with_value("v", "version")]),
         min_words: 2,
+        max_words: 2,
         run: Some(writes::delete),
         ..DEFAULTS
     },
@@ -116,6 +117,7 @@ pub(crate) const COMMANDS: &[ShellCommand] = &[
         usage: "path [-b batch size]",
         flags: flags(&[flag_with_value("b", "batch size")]),
         min_words: 2,
+        max_words: 2,
         run: Some(writes::delete_all),
         ..DEFAULTS
     },
@@ -296,13 +298,25 @@ pub(crate) fn parse(
         parsed =
             super::options::parse(command.flags, &words).map_err(|e| ShellError::usage(e.to_string()))?;
     }
-    if parsed.args.len() > 2 && command.name == "delete" {
+    if command.name == "delete"
+        && parsed.args.len() == 3
+        && !parsed.has("v")
+        && parsed.args[2].parse::<i32>().is_ok()
+    {
+        // ZooKeeper 3.9's shell ignores this version, and so deletes a znode that the caller meant to keep.
+        parsed.values.push(("v", parsed.args.pop()));
         note = Some(
             "'delete path [version]' has been deprecated. Please use 'delete [-v version] path' instead."
                 .into(),
         );
     }
     let given = parsed.args.len();
+    if given > command.max_words && matches!(command.name, "delete" | "deleteall") {
+        return Err(ShellError::usage(format!(
+            "{}\nNothing was deleted, because there is more than one path. Put a path that contains spaces in quotes.",
+            command.usage_text()
+        )));
+    }
     let help = command.name == "ls" && parsed.has("?");
     if (given < command.min_words && !help) || given > command.max_words {
         return Err(ShellError::usage(command.usage_text()));
@@ -355,6 +369,21 @@ mod tests {
         assert_eq!(refused("addWatch /a /b"), find("addWatch").unwrap().usage_text());
         assert_eq!(refused("version x"), "version ");
         assert_eq!(refused("whoami x y"), "");
+    }
+
+    #[test]
+    fn a_deletion_takes_one_path_and_at_most_one_version() {
+        for line in
+            ["deleteall /a old", "deleteall /a 2", "delete /a old", "delete /a 1 2", "delete -v 1 /a 2"]
+        {
+            assert!(refused(line).contains("Nothing was deleted"), "{line}");
+        }
+        for line in ["deleteall '/a old'", "deleteall /a -b 2", "delete /a -v 1"] {
+            assert_eq!(refused(line), "", "{line}");
+        }
+        let (parsed, note) = parse(find("delete").unwrap(), &split_line("delete /a 3")).unwrap();
+        assert_eq!((parsed.arg(1), parsed.value("v")), (Some("/a"), Some("3")));
+        assert!(note.unwrap().contains("deprecated"));
     }
 
     #[test]
