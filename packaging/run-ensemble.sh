@@ -36,9 +36,31 @@ metricsProvider.httpPort=$3
 X
 }
 
+operator_settings() { # operator_settings <member> <admin password>
+    local socket=$dir/server.$1/rescue.sock
+    echo
+    echo "# alice may use the operators' commands, and admin the console."
+    echo "superUser=alice@$realm"
+    echo "admin.auth.operate.1=digest:admin:$(printf 'admin:%s' "$2" | openssl sha1 -binary | base64)"
+    [ "$(printf %s "$socket" | wc -c)" -gt $LONGEST_SOCKET_PATH ] || echo "rescue.socket=$socket"
+}
+
+write_curl_options() { # write_curl_options <admin password>
+    cat > "$dir/curlrc" <<X
+# Options for the console's actions. They answer with a page, so curl prints only the status.
+user = admin:$1
+noproxy = *
+fail
+silent
+show-error
+output = /dev/null
+write-out = "HTTP status %{http_code}\n"
+X
+}
+
 write_configurations() {
     local port=${PORT:-2181} tls_port=${TLS_PORT:-2281} quorum=${QUORUM_PORT:-2888} election=${ELECTION_PORT:-3888}
-    local admin=${ADMIN_PORT:-8080} metrics=${METRICS_PORT:-7000} lines='' n
+    local admin=${ADMIN_PORT:-8080} metrics=${METRICS_PORT:-7000} lines='' password n
     need_free_ports PORT "$port" ${#MEMBERS[@]}
     need_free_ports TLS_PORT "$tls_port" ${#MEMBERS[@]}
     for n in "${MEMBERS[@]}"; do
@@ -46,6 +68,8 @@ write_configurations() {
         election=$(free_port "$election")
         lines+="server.$n=localhost:$((quorum++)):$((election++));localhost:$((port + n - 1))"$'\n'
     done
+    password=$(openssl rand -hex 8)
+    write_curl_options "$password"
     for n in "${MEMBERS[@]}"; do
         mkdir -p "$dir/server.$n/data"
         echo "$n" > "$dir/server.$n/data/myid"
@@ -55,39 +79,10 @@ write_configurations() {
             basic_settings run "$dir/server.$n/data" $((port + n - 1)) localhost
             security_settings $((tls_port + n - 1)) "$dir/server.$n/audit.log"
             member_settings "$lines" $((admin++)) $((metrics++))
+            operator_settings "$n" "$password"
         } > "$dir/server.$n/zoo.cfg.new"
         mv "$dir/server.$n/zoo.cfg"{.new,}
     done
-}
-
-# This is separate from write_configurations, so that it also completes a directory from Oxkeeper 0.3.0 or earlier.
-add_operators() {
-    local password hash socket n
-    password=$(openssl rand -hex 8)
-    hash=$(printf 'admin:%s' "$password" | openssl sha1 -binary | base64)
-    for n in "${MEMBERS[@]}"; do
-        socket=$dir/server.$n/rescue.sock
-        {
-            cat "$dir/server.$n/zoo.cfg"
-            echo
-            echo "# alice may use the operators' commands, and admin the console."
-            echo "superUser=alice@$realm"
-            echo "admin.auth.operate.1=digest:admin:$hash"
-            [ "$(printf %s "$socket" | wc -c)" -gt $LONGEST_SOCKET_PATH ] || echo "rescue.socket=$socket"
-        } > "$dir/server.$n/zoo.cfg.new"
-        mv "$dir/server.$n/zoo.cfg"{.new,}
-    done
-    rm -f "$dir/root-guarded"
-    cat > "$dir/curlrc" <<X
-# Options for the console's actions. They answer with a page, so curl prints only the status.
-user = admin:$password
-noproxy = *
-fail
-silent
-show-error
-output = /dev/null
-write-out = "HTTP status %{http_code}\n"
-X
 }
 
 key_of() { sed -n "s/^$2=//p" "$dir/server.$1/zoo.cfg"; } # key_of <member> <key>
@@ -187,7 +182,6 @@ exec 8> "$dir/lock"
 flock -n 8 || { echo "The demo is already running in $shown."; exit 1; }
 start_realm 8>&-
 [ -e "$dir/server.3/zoo.cfg" ] || write_configurations
-[ -e "$dir/curlrc" ] || add_operators
 servers=localhost:$(key_of 1 clientPort),localhost:$(key_of 2 clientPort),localhost:$(key_of 3 clientPort)
 write_client_options "$servers"
 ln -sfn "$packaging/run-control.sh" "$dir/bin/demo"
