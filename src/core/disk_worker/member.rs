@@ -40,7 +40,6 @@ use crate::tree::TreeConfig;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
-use std::path::PathBuf;
 
 /// Slow work that the disk thread hands to a background thread, so that it does not delay log writes.
 pub enum BackgroundWork<D: Disk> {
@@ -452,9 +451,18 @@ impl<D: Disk> MemberWorker<D> {
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve_before_promotion(generation).map(DiskDone::Preserved)
             }
-            // An error of the next three operations is reported, but does not fail the storage.
-            DiskOp::Copy(_) => Ok(preserved(last_copy::begin(self.storage()))),
-            DiskOp::CopyIfPossible(last) => Ok(self.copy_history(last)),
+            // An error of the next four operations is reported, but does not fail the storage.
+            DiskOp::KeepFiles => {
+                Ok(DiskDone::FilesKept(last_copy::begin(self.storage()).map_err(Into::into)))
+            }
+            DiskOp::CopyOrKeepFiles(last) => {
+                let copied = self.storage().preserve_before_resync(last);
+                let kept = copied.or_else(|_| last_copy::begin(self.storage()));
+                Ok(DiskDone::FilesCopiedOrKept(kept.map_err(Into::into)))
+            }
+            DiskOp::CopyHistory(last) => {
+                Ok(DiskDone::HistoryCopied(self.storage().preserve_before_resync(last).map_err(Into::into)))
+            }
             DiskOp::SaveTail(ref tail) => {
                 Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(Into::into)))
             }
@@ -469,16 +477,6 @@ impl<D: Disk> MemberWorker<D> {
             // The queue is processed in order, so every earlier operation has been completed or dropped, and
             // `last` is final.
             DiskOp::Settle => Ok(DiskDone::Settled { last: self.last }),
-        }
-    }
-
-    /// Copies the history. If that fails and a snapshot is about to replace the files, it keeps the files themselves.
-    /// On a disk without room for a copy, they would otherwise be the first to be deleted.
-    fn copy_history(&self, last: Zxid) -> DiskDone {
-        let copied = self.storage().preserve_before_resync(last);
-        match self.waiting.front() {
-            Some(DiskOp::Install { .. }) => preserved(copied.or_else(|_| last_copy::begin(self.storage()))),
-            _ => DiskDone::TailSaved(copied.map_err(Into::into)),
         }
     }
 
@@ -626,10 +624,6 @@ impl<D: Disk> MemberWorker<D> {
     pub fn storage(&self) -> &Storage<D> {
         self.worker.storage()
     }
-}
-
-fn preserved(copy: Result<PathBuf>) -> DiskDone {
-    copy.map_or_else(|e| DiskDone::TailSaved(Err(e.into())), DiskDone::Preserved)
 }
 
 fn is_epoch_write(op: &DiskOp) -> bool {

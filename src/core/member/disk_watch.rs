@@ -76,8 +76,9 @@ impl DiskWatchdog {
             DiskOp::Truncate(_)
             | DiskOp::Install { .. }
             | DiskOp::Preserve(_)
-            | DiskOp::Copy(_)
-            | DiskOp::CopyIfPossible(_)
+            | DiskOp::KeepFiles
+            | DiskOp::CopyOrKeepFiles(_)
+            | DiskOp::CopyHistory(_)
             | DiskOp::SaveTail(_)
             | DiskOp::SaveDivergence(_) => PendingDiskOp::Long,
             // `Find` runs on another thread, and the others have no completion, so none of them shows whether
@@ -122,6 +123,9 @@ impl DiskWatchdog {
             DiskDone::Reloaded { .. }
             | DiskDone::NotTruncated(_)
             | DiskDone::Preserved(_)
+            | DiskDone::FilesKept(_)
+            | DiskDone::FilesCopiedOrKept(_)
+            | DiskDone::HistoryCopied(_)
             | DiskDone::TailSaved(_)
             | DiskDone::DivergenceSaved(_) => {
                 if let Some(at) = self.pending.iter().position(|op| *op == PendingDiskOp::Long) {

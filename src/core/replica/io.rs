@@ -30,13 +30,15 @@ pub enum DiskOp {
     /// Saves a copy of the history, because a leader of the given generation is about to truncate or replace
     /// the history.
     Preserve(Generation),
-    /// Keeps the history, which ends at this zxid, for good, because the leader lacks some of its data. The operation
-    /// that next replaces the files moves them to the place that this one reports. An error does not count as a disk
-    /// failure.
-    Copy(Zxid),
+    /// Prepares a place in which the files are kept for good, because the leader lacks some of their data. The operation
+    /// that next replaces the files moves them there. An error does not count as a disk failure.
+    KeepFiles,
+    /// Saves a copy of the history, which ends at this zxid and is about to be replaced by a snapshot. If no copy can be
+    /// made, this acts like [`DiskOp::KeepFiles`], because the files would be the first to be deleted on a full disk.
+    CopyOrKeepFiles(Zxid),
     /// Saves a copy of the history, which ends at this zxid, as a precaution. An error does not count as a disk
     /// failure.
-    CopyIfPossible(Zxid),
+    CopyHistory(Zxid),
     /// Saves these transactions, which are about to be removed from the log. An error does not count as a
     /// disk failure.
     SaveTail(Vec<Proposal>),
@@ -118,11 +120,15 @@ pub enum DiskDone {
     },
     /// The result of [`DiskOp::SaveDivergence`]: the path of the file.
     DivergenceSaved(Result<PathBuf, SaveError>),
-    /// The result of [`DiskOp::Preserve`], of [`DiskOp::Copy`], or of a [`DiskOp::CopyIfPossible`] that directly
-    /// precedes an installation: the path of the copy.
+    /// The result of [`DiskOp::Preserve`]: the path of the copy.
     Preserved(PathBuf),
-    /// The result of [`DiskOp::SaveTail`] or [`DiskOp::CopyIfPossible`]: the path of the saved transactions. It also
-    /// reports an error of [`DiskOp::Copy`].
+    /// The result of [`DiskOp::KeepFiles`]: the directory to which the files will be moved.
+    FilesKept(Result<PathBuf, SaveError>),
+    /// The result of [`DiskOp::CopyOrKeepFiles`]: the path of the copy, or the directory for the files.
+    FilesCopiedOrKept(Result<PathBuf, SaveError>),
+    /// The result of [`DiskOp::CopyHistory`]: the path of the copy.
+    HistoryCopied(Result<PathBuf, SaveError>),
+    /// The result of [`DiskOp::SaveTail`]: the path of the saved transactions.
     TailSaved(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::Settle`].
     Settled {

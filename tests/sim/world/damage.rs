@@ -126,7 +126,7 @@ impl World {
     pub(super) fn count_report(&mut self, who: MemberIndex, op: &DiskOp) {
         let has_other_data = self.last_copy.is_some() || self.mistake_on(who).is_some();
         let (count, what, is_founded) = match op {
-            DiskOp::Copy(_) => (&mut self.summary.last_copies, "a last copy", has_other_data),
+            DiskOp::KeepFiles => (&mut self.summary.last_copies, "a last copy", has_other_data),
             DiskOp::SaveConflict(Some(_)) => {
                 let is_founded = has_other_data || self.may_have_branched();
                 (&mut self.summary.conflicts, "a conflict", is_founded)

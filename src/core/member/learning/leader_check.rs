@@ -4,7 +4,7 @@
 //! `last_copy/committed.rs`. It refuses a leader that lacks a change which it knows to be committed. Weaker
 //! evidence, such as `lineage/evidence.rs` finds, decides only what becomes of its [files](super::old_files).
 
-use super::old_files::{OldFiles, keep_files};
+use super::old_files::OldFiles;
 use crate::lineage::{
     Comparison, Conflict, ConflictKind, HistorySummary, Lineage, LineageTracker, Readability, Relation,
 };
@@ -253,7 +253,7 @@ fn check_damaged_files(
         if offer.history.is_some() && encounter.elected_with.is_none() {
             return Err(RoleEnd::LeaderPassedOver(offer.leader));
         }
-        keep_files(own.lineage.last(), cx);
+        cx.outbox.disk(DiskOp::KeepFiles);
     }
     Ok(())
 }
@@ -346,7 +346,7 @@ fn refuse(
         // ZooKeeper and earlier releases do not know about the refusal, and would overwrite the files. None of them
         // overwrites damaged ones.
         if cx.history.damaged_files(&cx.promises).is_none() {
-            cx.outbox.disk(DiskOp::CopyIfPossible(*cx.promises.last_zxid.get()));
+            cx.outbox.disk(DiskOp::CopyHistory(*cx.promises.last_zxid.get()));
         }
     }
     RoleEnd::Refused(refusal)

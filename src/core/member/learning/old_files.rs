@@ -28,7 +28,7 @@ pub(super) fn truncate_log(to: Zxid, files: OldFiles, recent: &CommitWindow, cx:
         // A ZooKeeper leader shows only now that it lacks the snapshot, and may need this member for its quorum, in
         // which a request for a snapshot would not count. `recent` does not reach back before the snapshot.
         if files != OldFiles::Continued || to < cx.history.log().snapshot() {
-            cx.outbox.disk(DiskOp::CopyIfPossible(*cx.promises.last_zxid.get()));
+            cx.outbox.disk(DiskOp::CopyHistory(*cx.promises.last_zxid.get()));
         } else {
             save_tail(to, recent, cx);
         }
@@ -46,20 +46,15 @@ pub(super) fn install_snapshot(link: LinkId, files: OldFiles, recent: &CommitWin
         let was_standalone =
             *cx.promises.current_epoch.get() == 0 || cx.history.lineage().has_standalone_tail();
         if files == OldFiles::Kept {
-            keep_files(last, cx);
+            cx.outbox.disk(DiskOp::KeepFiles);
         } else if files == OldFiles::Copied || (committed > Zxid::ZERO && was_standalone) {
-            cx.outbox.disk(DiskOp::CopyIfPossible(last));
+            cx.outbox.disk(DiskOp::CopyOrKeepFiles(last));
         } else {
             save_tail(committed, recent, cx);
         }
     }
     cx.history.committed_mut().snapshot_installed();
     cx.outbox.disk(DiskOp::Install { link });
-}
-
-/// Asks the disk to keep the files, whose history ends at `last`, when the next operation replaces them.
-pub(super) fn keep_files(last: Zxid, cx: &mut MemberContext) {
-    cx.outbox.disk(DiskOp::Copy(last));
 }
 
 /// Copies the whole history if it belongs to an earlier generation, and returns whether it did so. The

@@ -42,7 +42,12 @@ impl Member {
             },
             // These copies are only for the operator. The disk executes each one before the operation that
             // destroys the original, so nothing needs to wait for the completion.
-            DiskDone::DivergenceSaved(_) | DiskDone::Preserved(_) | DiskDone::TailSaved(_) => {}
+            DiskDone::DivergenceSaved(_)
+            | DiskDone::Preserved(_)
+            | DiskDone::FilesKept(_)
+            | DiskDone::FilesCopiedOrKept(_)
+            | DiskDone::HistoryCopied(_)
+            | DiskDone::TailSaved(_) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;

@@ -62,18 +62,23 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         match &done {
             // Not fatal: the member resynchronizes from scratch instead.
             DiskDone::NotTruncated(why) => warn!("{why}"),
-            DiskDone::Preserved(path) => warn!(
+            DiskDone::Preserved(path)
+            | DiskDone::FilesKept(Ok(path))
+            | DiskDone::FilesCopiedOrKept(Ok(path)) => warn!(
                 "the leader may lack writes that this member had; a copy is in {}: compare it with \
                  oxkeeper diff",
                 path.display()
             ),
-            DiskDone::TailSaved(Ok(path)) => {
+            DiskDone::HistoryCopied(Ok(path)) | DiskDone::TailSaved(Ok(path)) => {
                 info!(
                     "the leader's history may replace some local transactions; a copy of them is in {}",
                     path.display()
                 );
             }
-            DiskDone::TailSaved(Err(why)) => {
+            DiskDone::FilesKept(Err(why))
+            | DiskDone::FilesCopiedOrKept(Err(why))
+            | DiskDone::HistoryCopied(Err(why))
+            | DiskDone::TailSaved(Err(why)) => {
                 warn!(
                     "the leader's history may replace some local transactions, and saving a copy of them \
                      failed: {why}"
