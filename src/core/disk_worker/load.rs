@@ -13,11 +13,11 @@ use crate::member::Integrity;
 use crate::replica::{DigestDifference, Divergence, Rebuild, RebuildError, RecoveredDatabase, TreeCheck};
 use crate::storage::ZxidDigest;
 use crate::storage::names::{self, SnapshotFile};
-use crate::storage::recover::recover_with_warning;
+use crate::storage::recover::recover;
 use crate::storage::side_files::{SideFiles, sync_lineage, write_lineage};
 use crate::storage::{
-    Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, SnapshotInfo, SnapshotVisitor,
-    Storage, StorageError, StorageRules,
+    Database, DatabaseLoader, Dirs, EmptySnapshot, Epochs, Notice, Result, Severity, SnapshotInfo,
+    SnapshotVisitor, Storage, StorageError, StorageRules,
 };
 use crate::tree::{Spawn, TreeConfig};
 use crate::txn::snapshot::{SnapshotHead, SnapshotNode};
@@ -49,8 +49,6 @@ pub struct LoadedDatabase<D: Disk> {
     pub replayed: u64,
     /// Findings of the recovery that should be logged for the operator.
     pub notices: Vec<Notice>,
-    /// Describes a log that was loaded although the beginning of the history may be missing.
-    pub partial_log: Option<Notice>,
     /// The places where a recorded digest does not match the rebuilt tree.
     pub differences: Vec<DigestDifference>,
     /// Set if the tree still differs from the last digest in the log, and Oxkeeper has computed that digest.
@@ -59,6 +57,13 @@ pub struct LoadedDatabase<D: Disk> {
     /// What can be read of a member's files, if they are too damaged to use.
     pub(crate) readable: Option<ReadableHistory>,
     pub lineage: LineageTracker,
+}
+
+impl<D: Disk> LoadedDatabase<D> {
+    /// Returns whether the database was loaded although the beginning of its history may be missing.
+    pub fn may_be_incomplete(&self) -> bool {
+        self.notices.iter().any(|notice| notice.severity == Severity::Error)
+    }
 }
 
 /// The state of an ensemble member that was recovered at startup.
@@ -394,7 +399,6 @@ fn start_damaged_member<D: Disk>(
         snapshot: None,
         replayed: 0,
         notices: Vec::new(),
-        partial_log: None,
         differences: Vec::new(),
         divergence: None,
         tree_check: TreeCheck::Undecided,
@@ -440,7 +444,7 @@ fn load_database<D: Disk>(
     let is_outdated = stored != Lineage::default() && side_files.is_lineage_outdated(&stored);
     load.is_lineage_outdated = is_outdated;
     load.stored_lineage = stored.clone();
-    let (found, partial_log) = recover_with_warning(disk, dirs, rules, &mut load)
+    let found = recover(disk, dirs, rules, &mut load)
         .map_err(|e| LoadFailure::after(&load.lineage, Readability::Partial, e))?;
     // If recovery has completed an interrupted installation, the lineage belonged to the replaced history.
     let mut lineage = if side_files.lineage() == stored {
@@ -469,7 +473,6 @@ fn load_database<D: Disk>(
         snapshot: found.snapshot,
         replayed: found.replayed,
         notices: found.notices,
-        partial_log,
         differences,
         divergence,
         tree_check,

@@ -210,12 +210,35 @@ impl fmt::Display for WithoutRemedy<'_> {
     }
 }
 
-/// A line for the server log about something that recovery or a purge found or did.
+/// How much attention a [`Notice`] deserves.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Severity {
+    Info,
+    /// The disk may be failing, or data that another member can supply is missing.
+    Warning,
+    /// The database that was loaded may be incomplete, and is served nevertheless.
+    Error,
+}
+
+/// A line for the server log about something that the storage found or did.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Notice(pub String);
+pub struct Notice {
+    pub severity: Severity,
+    pub text: String,
+}
+
+impl Notice {
+    pub(crate) fn info(text: String) -> Notice {
+        Notice { severity: Severity::Info, text }
+    }
+
+    pub(crate) fn warning(text: String) -> Notice {
+        Notice { severity: Severity::Warning, text }
+    }
+}
 
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.text)
     }
 }

@@ -48,8 +48,8 @@ pub mod verify;
 mod tests;
 
 pub use epoch::Epochs;
-pub(crate) use error::Notice;
 pub use error::Result;
+pub use error::{Notice, Severity};
 pub use error::{StorageError, StorageErrorKind};
 pub use install::SnapshotTrailers;
 pub use log::iter::LogReader;

@@ -86,5 +86,5 @@ fn remove<D: Disk>(disk: &D, dir: &std::path::Path, files: Vec<PathBuf>) -> Resu
     if !files.is_empty() {
         let _names = disk.sync_dir(dir).map_err(|e| StorageError::io("cannot sync", dir, &e))?;
     }
-    Ok(files.iter().map(|p| Notice(format!("removed {}", p.display()))).collect())
+    Ok(files.iter().map(|p| Notice::info(format!("removed {}", p.display()))).collect())
 }

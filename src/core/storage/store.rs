@@ -61,8 +61,6 @@ pub struct Storage<D: Disk> {
     database: Database,
     /// The size of the files that installed snapshots have replaced, or `None` if it has to be measured.
     replaced: Option<replaced::KeptBytes>,
-    /// The notice of recovery about a damaged log that was not needed. It deserves a warning.
-    pub unneeded_damage: Option<Notice>,
 }
 
 /// Damaged files, which stay untouched until a leader is available to replace them.
@@ -99,7 +97,6 @@ impl<D: Disk> Storage<D> {
             damaged: None,
             database,
             replaced: None,
-            unneeded_damage: None,
         }
     }
 
@@ -156,11 +153,6 @@ impl<D: Disk> Storage<D> {
     /// Returns whether there is a database. A missing database becomes present when a snapshot is installed.
     pub fn database(&self) -> Database {
         self.database
-    }
-
-    /// Returns the warning of recovery about a damaged log that was not needed.
-    pub fn damage_warning(&self) -> Option<&str> {
-        self.unneeded_damage.as_ref().map(|notice| notice.0.as_str())
     }
 
     /// Returns the zxid of the last durable transaction.

@@ -149,8 +149,12 @@ impl Case {
                 "{label}: a log has changed"
             );
         }
-        if let Some(warning) = loaded.storage.damage_warning() {
-            let named = self.damaged().find(|(log, _)| warning.contains(&format!("{} ", log.path.display())));
+        for warning in
+            loaded.notices.iter().filter(|notice| notice.text.contains("makes that part unnecessary"))
+        {
+            assert_eq!(warning.severity, oxkeeper_core::storage::Severity::Warning, "{label}");
+            let named =
+                self.damaged().find(|(log, _)| warning.text.contains(&format!("{} ", log.path.display())));
             let (log, _) = named.unwrap_or_else(|| panic!("{label}: {warning}"));
             assert!(
                 fs::read(&log.path).unwrap() == self.files[&log.path],

@@ -539,7 +539,7 @@ fn a_log_without_its_beginning_is_repaired_or_reported_despite_snapshot_trust_em
     let load = |self_repair| {
         let rules = StorageRules { trust_empty_snapshot: true, self_repair, ..StorageRules::default() };
         let files = start_member(&MemDisk::with(disk.state()), &dirs, &rules, Default::default(), 0).unwrap();
-        (files.integrity(), files.start.partial_log.is_some())
+        (files.integrity(), files.start.may_be_incomplete())
     };
     disk.remove("/data/version-2/snapshot.0".as_ref()).unwrap();
     assert_eq!(load(true), (Integrity::Intact, false));

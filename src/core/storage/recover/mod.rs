@@ -22,7 +22,6 @@ mod replay;
 pub use check::precheck_dirs;
 pub use check::{check_restore_finished, lock_dirs};
 pub use older::{forget_longer_history, history_metadata_files, record_longer_history, recorded_last};
-pub(crate) use open::recover_with_warning;
 pub use open::{RecoveredStorage, recover};
 pub use replay::LogWriter;
 
@@ -127,7 +126,7 @@ pub struct Examined {
     /// The highest zxid that the server is known to have had, if that is after `last`.
     pub previous_last: Option<Zxid>,
     /// Describes a log that was loaded although the beginning of the history may be missing.
-    pub partial_log: Option<Notice>,
+    pub partial_log: Option<String>,
     /// Messages for the server log.
     pub notices: Vec<Notice>,
     /// The file of `snapshot`.
@@ -200,7 +199,9 @@ pub fn examine_against<D: Disk, L: DatabaseLoader>(
     // The previous run crashed after renaming a leader's snapshot into place, but before it finished removing
     // the old history. The remaining logs and segment marks belong to that history and must be ignored.
     if let Some(z) = installed {
-        notices.push(Notice(format!("the installation of snapshot {z} was interrupted; completing it now")));
+        notices.push(Notice::info(format!(
+            "the installation of snapshot {z} was interrupted; completing it now"
+        )));
         logs.clear();
         let (number, doubtful) = marks.map_or((0, false), |m| (m.number, m.doubtful));
         marks = Some(MarkSet { number, floor: z, doubtful, ..MarkSet::default() });
@@ -234,7 +235,9 @@ pub fn examine_against<D: Disk, L: DatabaseLoader>(
     }
     let previous_last = recorded.filter(|zxid| *zxid > last && !mutant::on("damage-cut"));
     notices.extend(previous_last.map(|previous| {
-        Notice(format!("history was durable up to {previous}, but the snapshots and logs only reach {last}"))
+        Notice::info(format!(
+            "history was durable up to {previous}, but the snapshots and logs only reach {last}"
+        ))
     }));
     let SnapshotSearch { info: snapshot, file, .. } = found;
     Ok(Examined {
@@ -282,7 +285,7 @@ fn check_logs_without_snapshot(
     dirs: &Dirs,
     rules: &StorageRules,
     logs: &[SegmentFile],
-) -> Result<Option<Notice>> {
+) -> Result<Option<String>> {
     let Some(oldest) = logs.first() else { return Ok(None) };
     if !rules.trust_empty_snapshot {
         return Err(no_snapshot(dirs));
@@ -295,7 +298,7 @@ fn check_logs_without_snapshot(
         oldest.path.display()
     );
     if !rules.self_repair {
-        return Ok(Some(Notice(message)));
+        return Ok(Some(message));
     }
     let remedy = "let the other members elect a leader, or restore a snapshot; if no member has more data, set \
         selfRepair=false for one start to serve what the log contains; nothing was changed";
@@ -347,7 +350,10 @@ fn load_snapshot<D: Disk, L: DatabaseLoader>(
     for snapshot in candidates.take(SNAPSHOT_CANDIDATES) {
         match load_one(disk, &snapshot, loader) {
             Ok(None) => {
-                notices.push(Notice(format!("skipping the incomplete snapshot {}", snapshot.path.display())));
+                notices.push(Notice::info(format!(
+                    "skipping the incomplete snapshot {}",
+                    snapshot.path.display()
+                )));
             }
             Ok(Some(info)) => {
                 found.info = Some(info);
@@ -358,7 +364,7 @@ fn load_snapshot<D: Disk, L: DatabaseLoader>(
             // An older snapshot can replace the unusable one if the logs contain the transactions between the
             // two. The caller checks that after the replay.
             Err(e) => {
-                notices.push(Notice(format!("a snapshot cannot be used, trying an older one: {e}")));
+                notices.push(Notice::info(format!("a snapshot cannot be used, trying an older one: {e}")));
                 if matches!(e.kind, StorageErrorKind::Failed | StorageErrorKind::Descriptors) {
                     found.io_error.get_or_insert_with(|| e.clone());
                 }

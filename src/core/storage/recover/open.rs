@@ -4,7 +4,7 @@ use super::check::{check_dirs, lock_dirs};
 use super::replay::Tail;
 use super::{DatabaseLoader, EmptySnapshot, Examined, StorageRules, examine_and_index, repair};
 use crate::disk::{Disk, Durable};
-use crate::storage::error::{Notice, Result, StorageError};
+use crate::storage::error::{Notice, Result, Severity, StorageError};
 use crate::storage::log::index::LogIndex;
 use crate::storage::mark::{MarkFiles, MarkSet};
 use crate::storage::names::Dirs;
@@ -43,18 +43,6 @@ pub fn recover<D: Disk, L: DatabaseLoader>(
     rules: &StorageRules,
     loader: &mut L,
 ) -> Result<RecoveredStorage<D>> {
-    let (mut recovered, partial_log) = recover_with_warning(disk, dirs, rules, loader)?;
-    recovered.notices.extend(partial_log);
-    Ok(recovered)
-}
-
-/// Like [`recover`], but returns [`Examined::partial_log`] apart from the ordinary notices.
-pub(crate) fn recover_with_warning<D: Disk, L: DatabaseLoader>(
-    disk: &D,
-    dirs: &Dirs,
-    rules: &StorageRules,
-    loader: &mut L,
-) -> Result<(RecoveredStorage<D>, Option<Notice>)> {
     check_dirs(disk, dirs, rules)?;
     lock_dirs(disk, dirs)?;
     // Finish any interrupted move of damaged files first, because a half-moved directory could look like a
@@ -65,14 +53,13 @@ pub(crate) fn recover_with_warning<D: Disk, L: DatabaseLoader>(
     log_witness::check(disk, dirs)?;
     let index = LogIndex::default();
     let examined = examine_and_index(disk, dirs, &rules, loader, &index)?;
-    let partial_log = examined.partial_log.clone();
     let recovered = finish_recovery(disk, dirs, &rules, examined, index)?;
     // The previous run installed the leader's snapshot, but crashed before it removed the `relearn` marker
     // (see `set_aside`).
     if relearns && recovered.storage.database() == Database::Present {
         set_aside::remove_marker(disk, dirs)?;
     }
-    Ok((recovered, partial_log))
+    Ok(recovered)
 }
 
 /// Runs the second phase of recovery: applies the repairs that the first phase identified, syncs the files,
@@ -135,8 +122,18 @@ fn finish_recovery<D: Disk>(
         set = marks.set().clone();
     }
     let log_bytes = x.replay.segments.iter().map(|s| s.len).sum();
-    let mut storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
-    storage.unneeded_damage = x.replay.unneeded_damage;
+    let storage = Storage::new(disk.clone(), dirs.clone(), rules.clone(), set, index, last, database);
+    // Records that are cut off the log normally belong to an interrupted write, which was never acknowledged. If that
+    // is in doubt, everything that recovery has done to the files deserves a warning.
+    if doubtful {
+        notices.iter_mut().for_each(|notice| notice.severity = notice.severity.max(Severity::Warning));
+    }
+    notices.extend(x.partial_log.map(|partial| Notice {
+        severity: Severity::Error,
+        text: format!(
+            "{partial}; loading it because of snapshot.trust.empty; restore a snapshot unless the tree is complete"
+        ),
+    }));
     let durable = Durable::new(last, &synced);
     Ok(RecoveredStorage { storage, last, durable, doubtful, snapshot, replayed, log_bytes, notices })
 }
@@ -150,16 +147,21 @@ fn store_marks<D: Disk>(disk: &D, dirs: &Dirs, set: &mut MarkSet) -> Result<()> 
 
 fn save_damaged_tails<D: Disk>(disk: &D, dirs: &Dirs, x: &mut Examined) -> Result<()> {
     for segment in x.replay.segments.iter().filter(|segment| segment.tail == Tail::Torn) {
-        x.notices.push(Notice(match cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last) {
-            Ok(path) => {
-                format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())
-            }
-            // The server must be able to start on a full disk, so it continues without the copy.
-            Err(e) if e.is_full() => {
-                format!("cannot save a copy of the bytes removed from the end of the log: {e}")
-            }
-            Err(e) => return Err(e),
-        }));
+        x.notices.push(Notice::info(
+            match cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last) {
+                Ok(path) => {
+                    format!(
+                        "a copy of the bytes removed from the end of the log is saved in {}",
+                        path.display()
+                    )
+                }
+                // The server must be able to start on a full disk, so it continues without the copy.
+                Err(e) if e.is_full() => {
+                    format!("cannot save a copy of the bytes removed from the end of the log: {e}")
+                }
+                Err(e) => return Err(e),
+            },
+        ));
     }
     Ok(())
 }

@@ -76,12 +76,13 @@ pub(super) fn repair_files<D: Disk>(
 /// transaction has a lower zxid, and the writer reuses an empty file.
 fn remove_empty_segments<D: Disk>(disk: &D, replay: &Replay, notices: &mut Vec<Notice>) -> Result<()> {
     for s in replay.segments.iter().rev().take_while(|s| s.last.is_none() && s.tail != Tail::Damaged) {
-        let follows_damage = replay.unneeded_damage.is_some() && replay.base.next() == Some(s.name);
+        let follows_damage = replay.has_unneeded_damage && replay.base.next() == Some(s.name);
         if s.name <= replay.base || follows_damage {
             reduce_to_header(disk, s)?;
         } else {
             disk.remove(&s.path).map_err(|e| StorageError::io("cannot remove", &s.path, &e))?;
-            notices.push(Notice(format!("removed {}, which contained no transactions", s.path.display())));
+            notices
+                .push(Notice::info(format!("removed {}, which contained no transactions", s.path.display())));
         }
     }
     Ok(())

@@ -104,8 +104,8 @@ pub(super) struct Replay {
     pub(super) doubtful: bool,
     /// The zxid of the snapshot, or zero if there is none.
     pub(super) base: Zxid,
-    /// Describes the segment whose tail is [`Tail::Damaged`].
-    pub(super) unneeded_damage: Option<Notice>,
+    /// Whether the tail of a segment is [`Tail::Damaged`].
+    pub(super) has_unneeded_damage: bool,
 }
 
 /// What is known about the segments before they are read.
@@ -137,7 +137,7 @@ struct Replayer<'a, L> {
     recent: VecDeque<(Zxid, u32)>,
     delivered: u64,
     doubtful: bool,
-    unneeded_damage: Option<Notice>,
+    has_unneeded_damage: bool,
 }
 
 /// Passes every transaction after `snapshot` to `loader`, in order. Does not change any file.
@@ -162,7 +162,7 @@ pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
         recent: VecDeque::new(),
         delivered: 0,
         doubtful: false,
-        unneeded_damage: None,
+        has_unneeded_damage: false,
     };
     let mut segments = Vec::new();
     for (i, log) in plan.iter().enumerate() {
@@ -172,8 +172,8 @@ pub(super) fn replay<D: Disk, L: super::DatabaseLoader>(
         segments.push(pass.replay_segment(disk, log, index, plan.get(i + 1), is_older)?);
     }
     let marks_apply = expected.marks.is_some_and(|m| pass.marks_still_apply(m, logs, &segments));
-    let Replayer { last, delivered, doubtful, unneeded_damage, .. } = pass;
-    Ok(Replay { last, delivered, segments, marks_apply, doubtful, base, unneeded_damage })
+    let Replayer { last, delivered, doubtful, has_unneeded_damage, .. } = pass;
+    Ok(Replay { last, delivered, segments, marks_apply, doubtful, base, has_unneeded_damage })
 }
 
 /// Returns the position in `plan` of the last segment that has at least one valid record.
@@ -216,15 +216,14 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             segment.tail = Tail::Damaged;
             // A learner that has less than the snapshot cannot be synchronized from this segment.
             index.record_gap(segment.last.unwrap_or(Zxid(log.first.0 - 1)));
-            let notice = Notice(format!(
+            self.notices.push(Notice::warning(format!(
                 "{} is damaged after offset {}, but snapshot {} makes that part unnecessary; the file is left \
                  unchanged, and a purge will remove it in due course; check the disk",
                 log.path.display(),
                 segment.end,
                 self.base
-            ));
-            self.notices.push(notice.clone());
-            self.unneeded_damage = Some(notice);
+            )));
+            self.has_unneeded_damage = true;
         }
         Ok(segment)
     }
@@ -298,7 +297,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
         // reported once.
         if newest.is_some_and(|n| zxid <= n) && self.is_duplicate(entry, before) {
             if !in_place {
-                self.notices.push(Notice(format!(
+                self.notices.push(Notice::info(format!(
                     "{}: transaction {zxid} appears twice; ignoring the duplicate",
                     path.display()
                 )));
@@ -353,7 +352,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             MarkVerdict::Intact => false,
             MarkVerdict::Foreign => {
                 let path = reader.path().display();
-                self.notices.push(Notice(format!(
+                self.notices.push(Notice::info(format!(
                     "{path} was rewritten or truncated by another server, such as ZooKeeper"
                 )));
                 false
@@ -441,7 +440,7 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
                 hidden.zxid,
                 hidden.offset
             );
-            self.notices.push(Notice(text));
+            self.notices.push(Notice::info(text));
         }
         // A segment's preallocated length is synced before its first record is written, so a crash does not
         // normally leave a shorter file that ends in the middle of a record. That can happen only if the disk
@@ -451,14 +450,14 @@ impl<L: super::DatabaseLoader> Replayer<'_, L> {
             self.doubtful = true;
             let text = "is shorter than preAllocSize and ends in the middle of a record, so it may be damaged; \
                  if this server is in an ensemble, it will synchronize with the leader before it votes";
-            self.notices.push(Notice(format!("{} {text}", reader.path().display())));
+            self.notices.push(Notice::info(format!("{} {text}", reader.path().display())));
         }
         if torn {
             let text = format!(
                 "{}: discarding the remains of an interrupted write after offset {from}",
                 reader.path().display()
             );
-            self.notices.push(Notice(text));
+            self.notices.push(Notice::info(text));
         }
         Ok(if torn { Tail::Torn } else { Tail::Zeros })
     }

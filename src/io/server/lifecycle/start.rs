@@ -57,6 +57,7 @@ use crate::server::runtime::disk_thread::{DiskService, DiskThread};
 use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::executor::{CallerRunsExecutor, Submit};
 use crate::server::runtime::handles::Handles;
+use crate::server::runtime::log_activity::log_notice;
 use crate::server::runtime::message::CoreMessage;
 use crate::server::runtime::queue::Queue;
 use crate::server::runtime::restore::{Restorer, SnapshotRequests};
@@ -384,10 +385,7 @@ impl Starting {
     }
 
     fn report_partial_log(&self, start: &LoadedDatabase<RealDisk>) {
-        if let Some(notice) = &start.partial_log {
-            error!(
-                "{notice}; loading it because of snapshot.trust.empty; restore a snapshot unless the tree is complete"
-            );
+        if start.may_be_incomplete() {
             self.metrics.own.history_incomplete.set(1);
         }
     }
@@ -652,16 +650,7 @@ fn report_damage(damage: &StorageError) {
 
 /// Logs the result of recovery.
 fn log_recovery(start: &LoadedDatabase<RealDisk>, millis: i64) {
-    for notice in &start.notices {
-        // `doubtful` means that the records missing from the end of the log may have been acknowledged.
-        // Otherwise they belong to an interrupted write, which was never acknowledged and needs no warning.
-        // Damage in a log that was not needed points to a failing disk.
-        if start.doubtful || start.storage.unneeded_damage.as_ref() == Some(notice) {
-            warn!("{notice}");
-        } else {
-            info!("{notice}");
-        }
-    }
+    start.notices.iter().for_each(log_notice);
     let (own, ignored) = DigestDifference::describe(&start.differences, start.lineage.lineage().authorship());
     own.iter().for_each(|text| {
         warn!("the digest of the recovered tree differs from the recorded digest: {text}");

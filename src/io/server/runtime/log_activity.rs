@@ -18,6 +18,7 @@ use crate::config::settings;
 use crate::metrics::{Metrics, Step, StepStart};
 use crate::os::{clock, medium};
 use crate::replica::StorageState;
+use crate::storage::{Notice, Severity};
 use crate::types::Instant;
 
 /// Tracks and times the work on the transaction log.
@@ -116,6 +117,15 @@ impl LogActivity {
             Ok(removed) => removed.iter().for_each(|what| info!("purge: {what}")),
             Err(why) => error!("purge: {why}"),
         }
+    }
+}
+
+/// Logs a notice of the storage at the level of its severity.
+pub(crate) fn log_notice(notice: &Notice) {
+    match notice.severity {
+        Severity::Info => info!("{notice}"),
+        Severity::Warning => warn!("{notice}"),
+        Severity::Error => error!("{notice}"),
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) mod executor;
 pub(crate) mod handles;
 pub(crate) mod lanes;
 pub(crate) mod listeners;
-mod log_activity;
+pub(super) mod log_activity;
 pub(crate) mod message;
 pub(crate) mod queue;
 pub(crate) mod restore;

@@ -127,7 +127,7 @@ impl Member<'_> {
                 report.skip(format!("the ACLs: {difference}"));
             }
         } else if let Some(partial) = &found.partial_log {
-            report.add("missing-snapshot", Urgency::Required, &partial.0, AWAIT_SNAPSHOT);
+            report.add("missing-snapshot", Urgency::Required, partial, AWAIT_SNAPSHOT);
         } else if let Some(difference) = difference {
             let remedy = format!("if the directories are right and a second run agrees, {AWAIT_SNAPSHOT}");
             report.add("tree-differs", Urgency::Required, difference.to_string(), remedy);
