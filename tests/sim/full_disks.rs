@@ -1,15 +1,31 @@
 //! Scenarios in which other programs keep disks full. I22 checks who leads.
 
-use crate::faults::FaultKind;
+use crate::faults::{Fault, FaultKind};
 use crate::heap::{SECOND, Time};
 use crate::last_copy::run_each;
-use crate::plan::{Expect, Plan};
+use crate::plan::{Expect, Plan, Shape};
 use crate::silence::{AT, add, healthy};
 
 /// Free space with which a disk counts as full, although the log can grow.
 const LITTLE: u64 = 7 << 10;
 /// The time between two changes of the leader. It exceeds the limit of I22.
 const TERM: Time = 10 * SECOND;
+
+/// Leaves the other members little space while a disk is full. The leader then has no successor, and admits the writes
+/// of clients' elections for as long as its log has room for them.
+pub fn fill_together(faults: Vec<Fault>, shape: &Shape) -> Vec<Fault> {
+    let mut all = Vec::new();
+    for fault in faults {
+        if let FaultKind::DiskFull { who: full } = fault.what {
+            let others = (0..shape.members()).filter(|who| *who != full);
+            all.extend(
+                others.map(|who| Fault { what: FaultKind::DiskStaysFull { who, free: LITTLE }, ..fault }),
+            );
+        }
+        all.push(fault);
+    }
+    all
+}
 
 /// A minority has full disks while the leader changes twelve times, so that an epoch needs a new file.
 ///

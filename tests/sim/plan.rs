@@ -317,6 +317,8 @@ pub struct Plan {
     pub length: Time,
     /// The fault schedule. If `None`, the schedule is drawn from the seed.
     pub faults: Option<Vec<Fault>>,
+    /// Whether the other disks are nearly full whenever the drawn schedule fills one.
+    pub disks_fill_together: bool,
     /// The times from which faults and expectations name roles instead of members. See `world/roles.rs`.
     pub roles_from: Vec<Time>,
     /// The time at which each member first starts, by member index. Members without an entry start at a
@@ -357,6 +359,7 @@ impl Plan {
             pace: (seed % 18 == 14).then(|| LagLimits { large: 100, lag: 100, ..LagLimits::default() }),
             length: 116 * SECOND,
             faults: None,
+            disks_fill_together: false,
             roles_from: Vec::new(),
             starts: Vec::new(),
             longest_outage: None,
@@ -378,6 +381,7 @@ impl Plan {
     pub fn searched(seed: u64) -> Plan {
         let mut plan = Plan::searched_with_leases(seed);
         crate::leases::draw(seed, &mut plan.shape);
+        plan.disks_fill_together = SplitMix64::new(seed ^ 0xd15c).below(2) == 0;
         plan
     }
 
@@ -428,7 +432,14 @@ impl Plan {
 
     /// Returns the scripted fault schedule, or draws one from the seed if there is none.
     pub fn schedule(&self) -> Vec<Fault> {
-        let draw = || crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);
+        let draw = || {
+            let faults = crate::faults::draw(self.seed, &self.shape, 5 * SECOND, self.length);
+            if self.disks_fill_together {
+                crate::full_disks::fill_together(faults, &self.shape)
+            } else {
+                faults
+            }
+        };
         self.faults.clone().unwrap_or_else(draw)
     }
 }

@@ -37,6 +37,7 @@ use crate::storage::mark::MarkSync;
 use crate::storage::replaced::last_copy;
 use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
 use crate::tree::TreeConfig;
+use crate::types::room::FreeSpace;
 use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
@@ -123,6 +124,7 @@ pub struct MemberWorker<D: Disk> {
     reported_state: StorageState,
     /// Whether the last report to the member said that operations were waiting for disk space.
     reported_waiting: bool,
+    reported_space: FreeSpace,
     /// Whether an epoch could not be written for lack of space, and no such write has succeeded since.
     is_epoch_blocked: bool,
 }
@@ -180,6 +182,7 @@ impl<D: Disk> MemberWorker<D> {
             is_failure_reported: false,
             reported_state: StorageState::Good,
             reported_waiting: false,
+            reported_space: FreeSpace::default(),
             is_epoch_blocked: false,
         }
     }
@@ -188,11 +191,6 @@ impl<D: Disk> MemberWorker<D> {
     /// resulting completion to the member.
     pub fn set_background(&mut self, background: impl Fn(BackgroundWork<D>) + Send + 'static) {
         self.background = Some(Box::new(background));
-    }
-
-    /// Lets the member that owns `shared` report the room on this disk to its leader, as a server's does.
-    pub fn report_room_to(&self, shared: &crate::replica::Shared) {
-        shared.track_room_to_lead(self.storage().room_to_lead());
     }
 
     /// Returns the lock that snapshot writers use to detect that the history was replaced.
@@ -265,6 +263,7 @@ impl<D: Disk> MemberWorker<D> {
         }
         let mut done = Vec::new();
         self.process_queue(&mut done);
+        self.report_free_space(&mut done);
         done
     }
 
@@ -291,7 +290,17 @@ impl<D: Disk> MemberWorker<D> {
         if !waits && (goes_on || (state == StorageState::Good && self.reported_state == StorageState::Full)) {
             done.push(self.report_state(state));
         }
+        self.report_free_space(&mut done);
         done
+    }
+
+    /// Reports a change of the free space. It comes first, so that a member which learns from one of the other
+    /// completions that its disk is full already knows which writes still fit.
+    fn report_free_space(&mut self, done: &mut Vec<DiskDone>) {
+        let space = self.worker.free_space();
+        if std::mem::replace(&mut self.reported_space, space) != space {
+            done.insert(0, DiskDone::SpaceChanged(space));
+        }
     }
 
     /// Finds out whether an epoch can be written again. Until then the member must stay out of elections, because

@@ -94,9 +94,18 @@ fn epoch(e: u32, counters: std::ops::RangeInclusive<u32>) -> impl Iterator<Item 
     counters.map(move |c| Zxid::new(e, c))
 }
 
+fn without_measurements(mut done: Vec<DiskDone>) -> Vec<DiskDone> {
+    done.retain(|done| !matches!(done, DiskDone::SpaceChanged(_)));
+    done
+}
+
 impl WorkerFixture {
     fn submit(&mut self, ops: impl IntoIterator<Item = DiskOp>) -> Vec<DiskDone> {
-        self.worker.handle(&mut ops.into_iter().collect())
+        without_measurements(self.worker.handle(&mut ops.into_iter().collect()))
+    }
+
+    fn check_space(&mut self) -> Vec<DiskDone> {
+        without_measurements(self.worker.check_space())
     }
 
     fn last(&self) -> Zxid {
@@ -325,7 +334,7 @@ fn an_io_error_while_receiving_a_snapshot_fails_the_storage() {
         let begun = SnapshotReceiver::begin(&rig.disk, &dir, &rules(), TreeConfig::default(), LINK, zxid);
         let Err(e) = begun else { panic!("creating the snapshot file should have failed") };
         rig.worker.snapshot_write_failed(e);
-        let reported = rig.worker.check_space();
+        let reported = rig.check_space();
         assert_eq!(reported.iter().any(|d| matches!(d, DiskDone::Failed(_))), failed, "{reported:?}");
         assert_eq!(rig.worker.handle(&mut vec![DiskOp::SetAcceptedEpoch(4)]).is_empty(), failed);
     }
@@ -571,7 +580,7 @@ fn operations_wait_while_the_disk_is_full_and_settle_drops_them() {
         other => panic!("{other:?}"),
     }
     rig.disk.set_capacity(None);
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(done.iter().all(|d| !matches!(d, DiskDone::AcceptedEpochSet(_))), "the epoch write was dropped");
     assert!(reports_free_space(&done), "{done:?}");
     let next = reached.next().unwrap();
@@ -593,23 +602,23 @@ fn free_space_is_reported_after_an_epoch_write_hit_a_full_disk() {
     rig.disk.set_capacity(Some(rig.disk.used()));
     let done = rig.submit([DiskOp::SetAcceptedEpoch(17)]);
     assert!(full(&done), "{done:?}");
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(full(&done), "{done:?}");
     rig.submit([DiskOp::Settle]);
     rig.disk.set_capacity(None);
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(
         reports_free_space(&done),
         "free space must be reported although the log itself was never full: {done:?}"
     );
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(done.is_empty(), "free space is reported only once: {done:?}");
     // An epoch write that is not dropped completes when there is space again, and the free space is reported
     // too.
     rig.disk.set_capacity(Some(rig.disk.used()));
     rig.submit([DiskOp::SetAcceptedEpoch(18)]);
     rig.disk.set_capacity(None);
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(matches!(done[0], DiskDone::AcceptedEpochSet(_)) && reports_free_space(&done), "{done:?}");
 }
 
@@ -621,11 +630,11 @@ fn a_writable_log_is_reported_although_free_space_stays_low() {
     rig.disk.set_capacity(Some(rig.disk.used() + 200));
     assert!(matches!(&rig.submit(appends(epoch(1, 3..=60)))[..], [DiskDone::Logged { waiting: 1.., .. }]));
     rig.submit([DiskOp::Settle]);
-    assert!(rig.worker.check_space().is_empty(), "there is still no free space");
+    assert!(rig.check_space().is_empty(), "there is still no free space");
     rig.disk.set_capacity(Some(rig.disk.used() + 9000));
-    let done = rig.worker.check_space();
+    let done = rig.check_space();
     assert!(matches!(done[..], [DiskDone::Logged { state: StorageState::Full, waiting: 0, .. }]), "{done:?}");
-    assert!(rig.worker.check_space().is_empty(), "the writable log is reported only once");
+    assert!(rig.check_space().is_empty(), "the writable log is reported only once");
     let next = rig.last().next().unwrap();
     let done = rig.submit(appends([next]));
     assert!(matches!(&done[..], [DiskDone::Logged { durable: Some(d), .. }] if *d.get() == next), "{done:?}");

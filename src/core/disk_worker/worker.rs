@@ -13,6 +13,7 @@ use crate::replica::StorageState;
 use crate::storage::log::write::LogEntry;
 use crate::storage::{DiskHealth, Notice, Storage, StorageError};
 use crate::types::Zxid;
+use crate::types::room::FreeSpace;
 use crate::zab::Proposal;
 use std::collections::VecDeque;
 
@@ -99,6 +100,11 @@ impl<D: Disk> LogWorker<D> {
     pub fn check_space(&mut self) -> AppendOutcome {
         self.storage.check_space();
         self.append(&mut Vec::new())
+    }
+
+    /// Returns the latest measurement of the free space.
+    pub fn free_space(&self) -> FreeSpace {
+        self.storage.free_space()
     }
 
     /// Durably records exactly how far the log is synced. Called at shutdown.

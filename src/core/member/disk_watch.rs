@@ -106,8 +106,8 @@ impl DiskWatchdog {
             self.was_last_write_slow = self.is_stalled();
         }
         match done {
-            // A log search runs on another thread, so its completion must not reset the timer.
-            DiskDone::Found { .. } => return,
+            // A log search runs on another thread, and a measurement writes nothing, so neither may reset the timer.
+            DiskDone::Found { .. } | DiskDone::SpaceChanged(_) => return,
             DiskDone::Logged { durable, .. } => {
                 // One group commit completes every append up to the durable zxid.
                 let upto = durable.map(|durable| *durable.get());

@@ -1,5 +1,6 @@
 //! The state that the replica lends to its components while it handles one input or runs one step.
 
+use super::admit::DiskRoom;
 use super::conn::{Conn, ConnPhase};
 use super::input::StorageState;
 use super::observe::Event;
@@ -24,6 +25,7 @@ pub(super) struct Context<'a> {
     pub meter: &'a mut WorkMeter,
     pub wakeups: &'a mut Wakeups,
     pub storage: StorageState,
+    pub disk_room: DiskRoom<'a>,
     pub now: Now,
 }
 

@@ -10,6 +10,7 @@ use super::digest_state::Divergence;
 use super::input::{RecoveredDatabase, StorageState};
 use crate::disk::Durable;
 use crate::lineage::{Conflict, Lineage};
+use crate::types::room::FreeSpace;
 use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
@@ -94,6 +95,8 @@ pub enum DiskDone {
         /// The number of transactions or other operations that are still waiting for disk space.
         waiting: usize,
     },
+    /// The free space has crossed a threshold, or has been measured for the first time. This answers no operation.
+    SpaceChanged(FreeSpace),
     /// The result of [`DiskOp::SetAcceptedEpoch`].
     AcceptedEpochSet(Durable<u32>),
     /// The result of [`DiskOp::SetCurrentEpoch`].

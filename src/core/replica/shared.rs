@@ -29,14 +29,13 @@ use crate::limits::{LARGE_REQUEST, OUTSTANDING_BYTES, WATCHES_LISTED_AT_ONCE, WA
 use crate::proto::OpCode;
 use crate::session::SessionTracker;
 use crate::types::audit_event::Decision;
-use crate::types::room::{Room, SharedRoom};
 use crate::types::{ConnId, Instant, SessionId, mutant};
 use crate::watch::{Listing, ListingEntry, WatchSummary, Watches};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::{HashMap, VecDeque};
 use std::ops::ControlFlow;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// The part of a replica that several threads use concurrently.
 pub struct Shared {
@@ -60,12 +59,6 @@ pub struct Shared {
     pub(super) is_tree_released: AtomicBool,
     /// Whether the disk is too full for writes that add data.
     pub(super) is_disk_full: AtomicBool,
-    /// Whether a full disk still has room for the writes of a client's election. The storage updates the flag.
-    election_room: OnceLock<Arc<AtomicBool>>,
-    /// The room for taking over from a leader whose disk is full. The storage updates it.
-    room_to_lead: OnceLock<SharedRoom>,
-    /// The size of such writes since the disk became full.
-    pub(super) election_bytes: AtomicU64,
     /// The number of requests that the core has not answered yet (`outstanding_requests`).
     outstanding: AtomicUsize,
     /// The total size of the unanswered requests that are at least `LARGE_REQUEST` bytes long.
@@ -111,9 +104,6 @@ impl Shared {
             lease,
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
-            election_room: OnceLock::new(),
-            room_to_lead: OnceLock::new(),
-            election_bytes: AtomicU64::new(0),
             outstanding: AtomicUsize::new(0),
             outstanding_bytes: AtomicUsize::new(0),
             observer,
@@ -145,26 +135,6 @@ impl Shared {
 
     pub fn is_disk_full(&self) -> bool {
         self.is_disk_full.load(Ordering::Relaxed)
-    }
-
-    pub fn track_election_room(&self, flag: Arc<AtomicBool>) {
-        assert!(self.election_room.set(flag).is_ok(), "a node has only one storage");
-    }
-
-    pub fn track_room_to_lead(&self, room: SharedRoom) {
-        assert!(self.room_to_lead.set(room).is_ok(), "a node has only one storage");
-    }
-
-    pub(super) fn room_to_lead(&self) -> Room {
-        if self.is_disk_full() {
-            Room::Lacking
-        } else {
-            self.room_to_lead.get().map_or(Room::Enough, SharedRoom::get)
-        }
-    }
-
-    pub(super) fn has_election_room(&self) -> bool {
-        self.election_room.get().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     pub fn connectivity(&self) -> Connectivity {

@@ -10,10 +10,8 @@
 
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
-use crate::types::room::{Room, SharedRoom};
+use crate::types::room::{FreeSpace, Room};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Free space, in bytes, below which the disk counts as full. The server then refuses writes that add data,
 /// but still accepts deletes and session closes. The remaining space is enough to log about 200,000 deletes
@@ -23,10 +21,6 @@ const DISK_FULL_BELOW: u64 = 32 << 20;
 /// Free space, in bytes, at which a full disk counts as usable again. It is higher than [`DISK_FULL_BELOW`],
 /// so that the state does not flap.
 const DISK_GOOD_FROM: u64 = 64 << 20;
-
-/// Free space for the log, in bytes and besides the reserve file, below which a full disk also refuses the writes of
-/// a client's election. It has to absorb the writes that are in flight by then, and leave room for deletes.
-const DISK_ELECTIONS_FROM: u64 = 16 << 20;
 
 /// Size of the reserve file, in bytes. The file is deleted when the log can no longer grow, so that deletes
 /// and session closes can still be logged.
@@ -57,6 +51,12 @@ pub struct SpaceThresholds {
 }
 
 impl SpaceThresholds {
+    /// Returns the free space for the log, besides the reserve file, below which a full disk also refuses the writes of
+    /// a client's election. It has to absorb the writes that are in flight by then, and leave room for deletes.
+    fn elections_from(&self) -> u64 {
+        self.full_below / 2
+    }
+
     /// Returns whether a file of `size` bytes fits, and does not make a disk count as full that did not before.
     pub fn has_room_for(&self, size: u64, free: u64) -> bool {
         size <= free.checked_sub(self.full_below).unwrap_or(free)
@@ -79,8 +79,7 @@ pub struct SpaceMonitor<D: Disk> {
     exhausted: bool,
     /// Whether the reserve file exists.
     reserve: bool,
-    has_election_room: Arc<AtomicBool>,
-    room_to_lead: SharedRoom,
+    free_space: FreeSpace,
 }
 
 impl<D: Disk> SpaceMonitor<D> {
@@ -94,8 +93,7 @@ impl<D: Disk> SpaceMonitor<D> {
             full: false,
             exhausted: false,
             reserve,
-            has_election_room: Arc::default(),
-            room_to_lead: SharedRoom::default(),
+            free_space: FreeSpace::default(),
         }
     }
 
@@ -104,14 +102,8 @@ impl<D: Disk> SpaceMonitor<D> {
         self.full
     }
 
-    /// Returns a flag that is set while the log has [`DISK_ELECTIONS_FROM`] bytes left.
-    pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.has_election_room)
-    }
-
-    /// Returns a value that is [`Room::Enough`] while both file systems have `good_from` bytes left.
-    pub(crate) fn room_to_lead(&self) -> SharedRoom {
-        self.room_to_lead.clone()
+    pub(crate) fn free_space(&self) -> FreeSpace {
+        self.free_space
     }
 
     /// Returns whether the log itself has run out of space.
@@ -145,13 +137,14 @@ impl<D: Disk> SpaceMonitor<D> {
             self.full = free < self.thresholds.full_below;
         }
         self.exhausted &= free < self.thresholds.full_below + kept;
-        let has_election_room = log.is_none_or(|log| log.free >= DISK_ELECTIONS_FROM + kept);
-        self.has_election_room.store(has_election_room, Relaxed);
-        self.room_to_lead.set(match free {
-            _ if self.full => Room::Lacking,
-            free if free < self.thresholds.good_from => Room::Little,
-            _ => Room::Enough,
-        });
+        self.free_space = FreeSpace {
+            room_to_lead: match free {
+                _ if self.full => Room::Lacking,
+                free if free < self.thresholds.good_from => Room::Little,
+                _ => Room::Enough,
+            },
+            has_election_room: log.is_none_or(|log| log.free >= self.thresholds.elections_from() + kept),
+        };
         if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
             self.reserve = self.create_reserve().is_ok();
         }
@@ -168,7 +161,7 @@ impl<D: Disk> SpaceMonitor<D> {
     /// file was removed.
     pub(crate) fn release_reserve(&mut self) -> bool {
         (self.full, self.exhausted) = (true, true);
-        self.has_election_room.store(false, Relaxed);
+        self.free_space = FreeSpace::default();
         self.remove_reserve()
     }
 
@@ -281,10 +274,10 @@ mod tests {
             for (capacity, has_room) in [(first_capacity, true), ((24 << 20) - 1, false), (24 << 20, true)] {
                 disk.set_capacity(Some(capacity));
                 space.check();
-                assert_eq!(space.election_room().load(Relaxed), has_room, "{first_capacity}, {capacity}");
+                assert_eq!(space.free_space().has_election_room, has_room, "{first_capacity}, {capacity}");
             }
             space.release_reserve();
-            assert!(!space.election_room().load(Relaxed));
+            assert!(!space.free_space().has_election_room);
         }
     }
 
@@ -293,7 +286,7 @@ mod tests {
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
         let mut space = SpaceMonitor::new(disk.clone(), dirs, SpaceThresholds::default());
-        assert_eq!(space.room_to_lead().get(), Room::Lacking, "nothing has been measured");
+        assert_eq!(space.free_space().room_to_lead, Room::Lacking, "nothing has been measured");
         for (free, room) in [
             (64 << 20, Room::Enough),
             ((64 << 20) - 1, Room::Little),
@@ -304,7 +297,7 @@ mod tests {
         ] {
             disk.set_capacity(Some(free));
             space.check();
-            assert_eq!(space.room_to_lead().get(), room, "{free}");
+            assert_eq!(space.free_space().room_to_lead, room, "{free}");
         }
     }
 

@@ -24,11 +24,9 @@ use super::space::{DiskHealth, SpaceMonitor};
 use super::{cut, install, preserve, purge, replaced, set_aside, truncate};
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::lineage::{Conflict, Lineage};
-use crate::types::room::SharedRoom;
+use crate::types::room::FreeSpace;
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 /// Bytes of log after which the free disk space is checked again.
 const DISK_CHECK_BYTES: u64 = 1 << 20;
@@ -181,14 +179,9 @@ impl<D: Disk> Storage<D> {
         !self.space.is_exhausted()
     }
 
-    /// See [`SpaceMonitor::election_room`].
-    pub fn election_room(&self) -> Arc<AtomicBool> {
-        self.space.election_room()
-    }
-
-    /// See [`SpaceMonitor::room_to_lead`].
-    pub fn room_to_lead(&self) -> SharedRoom {
-        self.space.room_to_lead()
+    /// Returns the latest measurement of the free space.
+    pub(crate) fn free_space(&self) -> FreeSpace {
+        self.space.free_space()
     }
 
     /// Removes the reserve file if that makes room for an epoch file. Returns whether it was removed.

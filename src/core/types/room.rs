@@ -1,33 +1,20 @@
-//! The room on a member's disk, by which a leader with a full disk chooses its successor.
+//! What the free space on a server's disk still allows, as the disk thread reports it to the state machine.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
-
-/// Whether a member could admit writes if it became the leader.
+/// Whether a member could admit writes if it became the leader. A leader with a full disk chooses its successor by this.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Room {
     /// The disk is full, or has not been measured yet.
     #[default]
-    Lacking = 0,
+    Lacking,
     /// The disk is not full, but the member would soon have to hand over again.
-    Little = 1,
-    Enough = 2,
+    Little,
+    Enough,
 }
 
-/// A [`Room`] that the disk thread updates and the core loop reads. Clones share the value.
-#[derive(Clone, Debug, Default)]
-pub struct SharedRoom(Arc<AtomicU8>);
-
-impl SharedRoom {
-    pub(crate) fn set(&self, room: Room) {
-        self.0.store(room as u8, Relaxed);
-    }
-
-    pub(crate) fn get(&self) -> Room {
-        match self.0.load(Relaxed) {
-            0 => Room::Lacking,
-            1 => Room::Little,
-            _ => Room::Enough,
-        }
-    }
+/// The result of a measurement of the free space. The default value, which allows nothing, applies before the first.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct FreeSpace {
+    pub(crate) room_to_lead: Room,
+    /// Whether the log has room for the writes with which clients elect an active node, even if the disk counts as full.
+    pub(crate) has_election_room: bool,
 }

@@ -47,6 +47,7 @@ rules! {
     StalledBacklogEndsRole,
     StalledLeaderStepsDown,
     LogSearchAbandoned,
+    ElectionWriteOnFullDisk,
     CutOff,
     ReadOnlyWhileCutOff,
     OutputHeld,

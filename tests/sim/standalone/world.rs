@@ -289,6 +289,7 @@ impl World {
     fn report_completion(&mut self) {
         self.write();
         let Some((durable, state, due)) = self.log.completion.take() else { return };
+        self.replica.handle_free_space(self.log.worker.free_space());
         self.replica.handle_storage(state);
         if let Some(proof) = durable {
             self.trace(|| format!("durable up to {}", proof.get()));

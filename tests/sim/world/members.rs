@@ -268,7 +268,6 @@ impl World {
         };
         let (worker, start) = found.split(policy, rules);
         let member = Member::new(config, start, self.now(who), self.watcher.clone());
-        worker.report_room_to(&member.shared());
         let machine = &mut self.machines[who];
         machine.life += 1;
         machine.is_off = false;

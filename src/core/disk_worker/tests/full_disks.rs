@@ -1,15 +1,16 @@
 //! Tests of the files that a member must create although its disk has no free block.
 
 use super::*;
+use crate::types::room::{FreeSpace, Room};
 
 /// Returns a member in epoch 9, which has created its reserve before the disk filled up.
 fn full_member(disk: &MemDisk) -> WorkerFixture {
     let room = SpaceThresholds { full_below: 1 << 20, good_from: 2 << 20, reserve: 1 << 16 };
     let mut rig = open_with(disk, &StorageRules { room, ..rules() });
     rig.submit([DiskOp::SetAcceptedEpoch(9), DiskOp::SetCurrentEpoch(9)]);
-    rig.worker.check_space();
+    rig.check_space();
     disk.set_capacity(Some(disk.used()));
-    rig.worker.check_space();
+    rig.check_space();
     rig
 }
 
@@ -37,11 +38,29 @@ fn a_member_that_cannot_record_an_epoch_returns_only_after_a_trial_write() {
         let done = rig.submit([DiskOp::SetAcceptedEpoch(10)]);
         assert!(matches!(done[..], [DiskDone::Logged { waiting: 1, .. }]), "{done:?}");
         rig.submit([DiskOp::Settle]);
-        assert!((0..3).all(|_| rig.worker.check_space().is_empty()));
+        assert!((0..3).all(|_| rig.check_space().is_empty()));
         disk.set_capacity(Some(used + 100));
-        let done = rig.worker.check_space();
+        let done = rig.check_space();
         assert!(matches!(done[..], [DiskDone::Logged { waiting: 0, .. }]), "{done:?}");
         assert_eq!(disk.used(), used, "the reserve is kept, and the trial leaves nothing");
         assert!(matches!(rig.submit([DiskOp::SetAcceptedEpoch(10)])[..], [DiskDone::AcceptedEpochSet(_)]));
     });
+}
+
+#[test]
+fn each_change_of_the_free_space_is_reported_once_and_before_the_full_disk() {
+    let room = SpaceThresholds { full_below: 1 << 20, good_from: 2 << 20, reserve: 1 << 16 };
+    let mut rig = open_with(&MemDisk::new(), &StorageRules { room, ..rules() });
+    for (free, room_to_lead, has_election_room) in [
+        (4 << 20, Room::Enough, true),
+        (1 << 20, Room::Little, true),
+        (1 << 19, Room::Lacking, true),
+        (0, Room::Lacking, false),
+    ] {
+        rig.disk.set_capacity(Some(rig.disk.used() + free));
+        let expected = FreeSpace { room_to_lead, has_election_room };
+        let done = rig.worker.check_space();
+        assert!(matches!(done[..], [DiskDone::SpaceChanged(space), ..] if space == expected), "{done:?}");
+        assert!(rig.worker.check_space().is_empty());
+    }
 }

@@ -27,6 +27,7 @@ impl Member {
                 }
                 self.storage_reported(state, waiting, now);
             }
+            DiskDone::SpaceChanged(space) => self.cx.replica.handle_free_space(space),
             DiskDone::AcceptedEpochSet(epoch) => self.epoch_accepted(epoch, now),
             DiskDone::CurrentEpochSet(epoch) => self.epoch_adopted(epoch, now),
             DiskDone::Reloaded { last, recovered, window, source } => {

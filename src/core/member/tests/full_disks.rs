@@ -1,7 +1,7 @@
 //! Tests of who leads while disks are full.
 
 use super::*;
-use crate::types::room::{Room, SharedRoom};
+use crate::types::room::{FreeSpace, Room};
 
 fn report_little_space(cluster: &mut Cluster, id: i64) {
     cluster.servers.get_mut(&id).unwrap().is_nearly_full = true;
@@ -77,9 +77,8 @@ fn a_full_leader_chooses_a_follower_with_little_room_only_if_none_has_enough() {
         // Both followers have reported enough room before.
         cluster.advance(200);
         for (id, room) in [(1, Room::Little), (2, second)] {
-            let shared = SharedRoom::default();
-            shared.set(room);
-            cluster.servers[&id].member.replica().shared().track_room_to_lead(shared);
+            let space = FreeSpace { room_to_lead: room, has_election_room: true };
+            cluster.deliver(id, MemberInput::Disk(DiskDone::SpaceChanged(space)));
         }
         cluster.advance(200);
         report_little_space(&mut cluster, 3);

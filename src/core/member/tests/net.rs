@@ -165,7 +165,7 @@ impl Cluster {
             MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
         let (worker, start) = found.split(policy, member_rules);
         let member = Member::new(config, start, self.now, Arc::new(NoopObserver));
-        let server = Server {
+        let mut server = Server {
             member,
             worker,
             ops: Vec::new(),
@@ -176,6 +176,9 @@ impl Cluster {
             stalled: false,
             is_nearly_full: false,
         };
+        for measured in server.worker.check_space() {
+            server.member.handle(MemberInput::Disk(measured), self.now);
+        }
         self.servers.insert(id, server);
     }
 

@@ -10,11 +10,10 @@
 //! only a reserve, because they outlive the session, and a job may take any number of locks in turn.
 //! A full disk admits the writes of an election too, as long as it has room for them.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use super::pending_memory::{RequestGrowth, WritePriority};
 use super::{Admission, AdmissionError, DiskRoom, NO_SPACE, parent_of};
 use crate::tree::znode_bytes;
+use crate::types::Rule;
 use crate::types::capacity::DataCapacity;
 
 /// Share of the capacity up to which small updates and registrations of services are still accepted.
@@ -108,7 +107,7 @@ impl Admission<'_> {
         change: MemoryChange,
     ) -> Result<(), AdmissionError> {
         let DiskRoom::Elections(used) = self.disk_room else { return self.check_disk_space() };
-        let is_used_up = self.is_leader && used.load(Relaxed) >= LEADER_ELECTION_BYTES;
+        let is_used_up = self.is_leader && used.get() >= LEADER_ELECTION_BYTES;
         if is_used_up || self.priority(path, change) != WritePriority::Election {
             return Err(NO_SPACE);
         }
@@ -118,7 +117,8 @@ impl Admission<'_> {
             MemoryChange::Delete(_) => 0,
         };
         // Releasing a lock takes a second record.
-        used.fetch_add(data + 2 * (RECORD_OVERHEAD_BYTES + path.len() as u64), Relaxed);
+        used.set(used.get() + data + 2 * (RECORD_OVERHEAD_BYTES + path.len() as u64));
+        Rule::ElectionWriteOnFullDisk.mark();
         Ok(())
     }
 

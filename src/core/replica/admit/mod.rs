@@ -50,8 +50,7 @@ use crate::txn::{DIGEST_VERSION, Record, SubTxn, Txn, TxnDigest, TxnHeader, kind
 use crate::types::{Acl, Id, SessionId, Zxid, mutant, path};
 use bytes::Bytes;
 use changes::Savepoint;
-use std::cell::OnceCell;
-use std::sync::atomic::AtomicU64;
+use std::cell::{Cell, OnceCell};
 
 /// Everything that is needed to admit one request: the state to check it against, and the request's session,
 /// xid and zxid.
@@ -89,7 +88,7 @@ pub(super) struct Admission<'a> {
 pub(super) enum DiskRoom<'a> {
     AllWrites,
     /// Deletes, and the writes with which clients elect an active node. Counts the bytes that those have taken.
-    Elections(&'a AtomicU64),
+    Elections(&'a Cell<u64>),
     OnlyDeletes,
 }
 

@@ -31,6 +31,7 @@ mod scheduler;
 pub(crate) use ensemble::BadProposal;
 pub(crate) use roles::CannotPropose;
 
+use super::admit::DiskRoom;
 use super::apply::{Applier, PipelineEntry};
 use super::config::ReplicaConfig;
 use super::conn::{Conn, ConnPhase};
@@ -52,10 +53,11 @@ use crate::disk::Durable;
 use crate::error::Code;
 use crate::proto::OpCode;
 use crate::session::{SessionIdGenerator, SessionTracker};
-use crate::types::room::Room;
+use crate::types::room::{FreeSpace, Room};
 use crate::types::{Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
 use hold_state::HoldState;
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// A standalone server or a member of an ensemble, as a state machine without I/O.
@@ -70,6 +72,9 @@ pub struct Replica {
     meter: WorkMeter,
     wakeups: Wakeups,
     storage: StorageState,
+    free_space: FreeSpace,
+    /// The size of the writes for clients' elections that were admitted since the disk became full.
+    election_bytes: Cell<u64>,
     /// The order in which the tasks that propose transactions get to use the next zxid.
     proposers: Rotation<3>,
     /// Set while clients stay connected between two roles.
@@ -137,6 +142,8 @@ impl Replica {
             meter: WorkMeter::default(),
             wakeups: Wakeups::default(),
             storage: StorageState::Good,
+            free_space: FreeSpace::default(),
+            election_bytes: Cell::new(0),
             proposers: Rotation::new([Task::SessionExpiry, Task::NodeExpiry, Task::Admission]),
             hold: None,
             shared: Arc::new(shared),
@@ -153,6 +160,13 @@ impl Replica {
             meter: &mut self.meter,
             wakeups: &mut self.wakeups,
             storage: self.storage,
+            disk_room: match self.storage {
+                StorageState::Good => DiskRoom::AllWrites,
+                StorageState::Full if self.free_space.has_election_room => {
+                    DiskRoom::Elections(&self.election_bytes)
+                }
+                StorageState::Full | StorageState::Failed => DiskRoom::OnlyDeletes,
+            },
             now,
         };
         Parts {
@@ -200,9 +214,14 @@ impl Replica {
     pub fn handle_storage(&mut self, state: StorageState) {
         self.storage = state;
         if state == StorageState::Good {
-            self.shared.election_bytes.store(0, std::sync::atomic::Ordering::Relaxed);
+            self.election_bytes.set(0);
         }
         self.shared.is_disk_full.store(state != StorageState::Good, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// Notifies the replica of what the free space on the disk still allows.
+    pub fn handle_free_space(&mut self, space: FreeSpace) {
+        self.free_space = space;
     }
 
     pub(crate) fn is_disk_full(&self) -> bool {
@@ -210,7 +229,7 @@ impl Replica {
     }
 
     pub(crate) fn room_to_lead(&self) -> Room {
-        self.shared.room_to_lead()
+        if self.storage == StorageState::Good { self.free_space.room_to_lead } else { Room::Lacking }
     }
 
     /// Drops a request that has waited too long for the replica. Its connection is closed, because a client that

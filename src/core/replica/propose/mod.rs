@@ -20,7 +20,7 @@ pub(crate) mod proposer;
 
 pub(crate) use inputs::Deferred;
 
-use super::admit::{Admission, Admitted, DiskRoom, TxnSizeBudget};
+use super::admit::{Admission, Admitted, TxnSizeBudget};
 use super::apply::{Applier, PipelineEntry};
 
 use super::context::Context;
@@ -290,13 +290,7 @@ impl WriteQueue {
             xid: requester.xid,
             zxid,
             wall_ms: cx.now.wall_ms,
-            disk_room: match cx.storage {
-                StorageState::Good => DiskRoom::AllWrites,
-                StorageState::Full if shared.has_election_room() => {
-                    DiskRoom::Elections(&shared.election_bytes)
-                }
-                StorageState::Full | StorageState::Failed => DiskRoom::OnlyDeletes,
-            },
+            disk_room: cx.disk_room,
             reconfig_state: leader.and_then(|leader| leader.membership_mut()),
             checks: &self.checks,
         });

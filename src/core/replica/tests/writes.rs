@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::types::mutant::assert_detects;
+use crate::types::room::{FreeSpace, Room};
 use proptest::prelude::*;
 
 #[test]
@@ -95,14 +96,14 @@ fn a_full_disk_refuses_growth_but_allows_deletes_and_reads() {
     assert_eq!(w.create(&c, "/b", 0), 0);
 }
 
+const ROOM_FOR_ELECTIONS: FreeSpace = FreeSpace { room_to_lead: Room::Lacking, has_election_room: true };
+
 #[test]
 fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room() {
-    use std::sync::atomic::{AtomicBool, Ordering};
     const BREADCRUMB: &str = "/ha/ActiveBreadCrumb";
     let refused = Code::SystemError.number();
-    let has_room = Arc::new(AtomicBool::new(true));
     let mut w = ReplicaHarness::plain();
-    w.shared.track_election_room(Arc::clone(&has_room));
+    w.replica.handle_free_space(ROOM_FOR_ELECTIONS);
     let c = w.connect();
     w.create(&c, "/ha", 0);
     w.replica.handle_storage(StorageState::Full);
@@ -118,7 +119,7 @@ fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room(
         assert_eq!(w.shared.store().tree.get(BREADCRUMB).unwrap().data_len() == 3, code == 0);
         assert!(code == 0 || result_codes(&results) == [0, code]);
     }
-    has_room.store(false, Ordering::Relaxed);
+    w.replica.handle_free_space(FreeSpace::default());
     assert_eq!(w.create(&c, "/ha/second", 1), refused);
 }
 
@@ -126,7 +127,7 @@ fn a_full_disk_admits_only_the_writes_of_an_election_and_only_while_it_has_room(
 fn a_leader_with_a_full_disk_admits_less_than_the_reserve_of_its_followers() {
     const BREADCRUMB: &str = "/ActiveBreadCrumb";
     let mut e = super::ensemble::TestEnsemble::plain(2);
-    e.leader().shared.track_election_room(Arc::new(true.into()));
+    e.leader().replica.handle_free_space(ROOM_FOR_ELECTIONS);
     let c = e.connect(1);
     assert_eq!(e.ask(1, &c, OpCode::Create, &create("/lock", 1)), 0);
     assert_eq!(e.ask(1, &c, OpCode::Create, &create(BREADCRUMB, 0)), 0);

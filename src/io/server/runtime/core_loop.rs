@@ -117,8 +117,6 @@ pub(crate) struct CoreLoop<M, D: Disk> {
 impl<M: StateMachine, D: Disk> CoreLoop<M, D> {
     /// Creates the loop and flushes the state machine's initial output.
     pub(crate) fn new(core: Core<M, D>) -> CoreLoop<M, D> {
-        core.machine.replica().shared().track_election_room(core.disk.election_room());
-        core.machine.replica().shared().track_room_to_lead(core.disk.room_to_lead());
         let timing = BatchTiming::new(Arc::clone(&core.metrics), core.machine.replica().last_proposed());
         let mut first = CoreLoop {
             core,

@@ -13,7 +13,6 @@
 //!   before the next write begins, and before any housekeeping.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,7 +33,6 @@ use crate::os::clock;
 use crate::replica::{DiskDone, DiskOp, RecoveredDatabase};
 use crate::storage::StorageError;
 use crate::storage::log::format::FRAME;
-use crate::types::room::SharedRoom;
 use crate::types::{Instant, LinkId};
 
 /// Idle time after which the disk thread brings the log's durable marks up to date and checks the free disk
@@ -74,16 +72,6 @@ impl<D: Disk> DiskService<D> {
     ) -> DiskService<D> {
         let activity = LogActivity::new(metrics, settings, slow_syncs);
         DiskService { inbox: Queue::default(), worker: Mutex::new(worker), activity }
-    }
-
-    /// See [`Storage::election_room`](crate::storage::Storage::election_room).
-    pub(crate) fn election_room(&self) -> Arc<AtomicBool> {
-        self.worker.lock().storage().election_room()
-    }
-
-    /// See [`Storage::room_to_lead`](crate::storage::Storage::room_to_lead).
-    pub(crate) fn room_to_lead(&self) -> SharedRoom {
-        self.worker.lock().storage().room_to_lead()
     }
 
     /// Executes appends on the calling thread, leaving `ops` empty.

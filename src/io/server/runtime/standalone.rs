@@ -61,6 +61,7 @@ impl StateMachine for Standalone {
                 }
                 self.set_storage_state(state);
             }
+            DiskDone::SpaceChanged(space) => self.replica.handle_free_space(space),
             DiskDone::Failed(_) => self.set_storage_state(StorageState::Failed),
             other => unreachable!("a standalone server only issues appends, but got {other:?}"),
         }

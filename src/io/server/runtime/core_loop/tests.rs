@@ -249,7 +249,7 @@ fn each_write_of_a_long_group_is_acknowledged_separately() {
     rig.inbox.take(&mut reported, Some(Duration::ZERO));
     let durable = reported.iter().filter_map(|message| {
         let CoreMessage::Disk(answers) = message else { return None };
-        let DiskDone::Logged { durable, .. } = answers.first()? else { return None };
+        let DiskDone::Logged { durable, .. } = answers.last()? else { return None };
         Some(durable.as_ref()?.get().0)
     });
     assert_eq!(durable.collect::<Vec<_>>(), [2, 3, 4, 5]);
