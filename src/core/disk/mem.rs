@@ -52,6 +52,7 @@ struct MemDiskState {
     bytes_read: u64,
     plan: Option<ScheduledDiskFault>,
     capacity: Option<u64>,
+    refuses_directories: bool,
     /// Directories whose file system reports no size.
     without_size: Vec<PathBuf>,
     unreadable: Vec<PathBuf>,
@@ -158,6 +159,12 @@ impl MemDisk {
     /// Limits the total size of all files to `bytes`. `None` removes the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.world().capacity = bytes;
+    }
+
+    /// Makes the creation of directories fail for lack of space, as when the last free inodes were used for files.
+    #[cfg(test)]
+    pub(crate) fn refuse_directories(&self, refuses: bool) {
+        self.world().refuses_directories = refuses;
     }
 
     /// Makes the file system at and below `dir` report no size. The capacity still applies.
@@ -295,6 +302,9 @@ impl Disk for MemDisk {
             path.ancestors().filter(|p| !w.now.dirs.contains(*p)).map(Path::to_owned).collect();
         while let Some(dir) = todo.pop() {
             w.count_op()?;
+            if w.refuses_directories {
+                return Err(InjectedIoError::NoSpace.error());
+            }
             w.perform(FsOp::Mkdir(dir));
         }
         Ok(())

@@ -10,7 +10,7 @@
 //!
 //! * Operations are executed in the order in which they were submitted. Consecutive appends share one write
 //!   and one sync. An epoch that was queued after them is written only after that sync.
-//! * While an append is waiting for disk space, all later operations wait too.
+//! * While an append, an epoch or the place for a last copy is waiting for disk space, all later operations wait too.
 //! * After a permanent failure, no further operation is executed and nothing more is reported as durable. A
 //!   failed search of the log is not such a failure.
 //! * A snapshot received from a leader is *staged*: it changes nothing until a [`DiskOp::Install`] is
@@ -33,6 +33,7 @@ use super::worker::{AppendOutcome, LogWorker};
 use crate::disk::{Disk, Durable};
 use crate::lineage::LineageTracker;
 use crate::replica::{DiskDone, DiskOp, StorageState, TreeSource};
+use crate::storage::error::WithoutRemedy;
 use crate::storage::mark::MarkSync;
 use crate::storage::replaced::last_copy;
 use crate::storage::{Database, Epochs, Notice, Result, Storage, StorageError, StorageErrorKind};
@@ -125,8 +126,8 @@ pub struct MemberWorker<D: Disk> {
     /// Whether the last report to the member said that operations were waiting for disk space.
     reported_waiting: bool,
     reported_space: FreeSpace,
-    /// Whether an epoch could not be written for lack of space, and no such write has succeeded since.
-    is_epoch_blocked: bool,
+    /// The write for which there was no space, until such a write or a trial of it has succeeded.
+    blocked: Option<RequiredWrite>,
 }
 
 impl<D: Disk> MemberWorker<D> {
@@ -183,7 +184,7 @@ impl<D: Disk> MemberWorker<D> {
             reported_state: StorageState::Good,
             reported_waiting: false,
             reported_space: FreeSpace::default(),
-            is_epoch_blocked: false,
+            blocked: None,
         }
     }
 
@@ -276,9 +277,9 @@ impl<D: Disk> MemberWorker<D> {
         if completion.durable.is_some() || worse {
             done.push(self.report_logged(completion));
         }
-        self.check_epoch_space();
+        self.try_blocked_write();
         self.process_queue(&mut done);
-        let waits = self.is_epoch_blocked || !self.waiting.is_empty() || self.worker.is_waiting_for_space();
+        let waits = self.blocked.is_some() || !self.waiting.is_empty() || self.worker.is_waiting_for_space();
         let state = self.worker.state();
         // A disk that is small or fills slowly may stay in the `Full` state, in which the database must not
         // grow but the log can still be written. If the member left the ensemble because its log was blocked,
@@ -303,15 +304,18 @@ impl<D: Disk> MemberWorker<D> {
         }
     }
 
-    /// Finds out whether an epoch can be written again. Until then the member must stay out of elections, because
-    /// it could win each of them without being able to lead.
-    fn check_epoch_space(&mut self) {
-        if self.is_epoch_blocked && self.worker.failure().is_none() {
-            match self.worker.storage().try_epoch_write() {
-                Ok(()) => self.is_epoch_blocked = false,
-                Err(e) if e.is_shortage() => {}
-                Err(e) => self.worker.fail(e),
-            }
+    /// Finds out whether the blocked write is possible again. Until then the member must stay out of elections, because
+    /// it could win each of them without being able to lead, or fetch one snapshot after another in vain.
+    fn try_blocked_write(&mut self) {
+        let tried = match self.blocked.filter(|_| self.worker.failure().is_none()) {
+            None => return,
+            Some(RequiredWrite::Epoch) => self.storage().try_epoch_write(),
+            Some(RequiredWrite::LastCopy) => last_copy::try_begin(self.storage()),
+        };
+        match tried {
+            Ok(()) => self.blocked = None,
+            Err(e) if e.is_shortage() => {}
+            Err(e) => self.worker.fail(e),
         }
     }
 
@@ -339,25 +343,23 @@ impl<D: Disk> MemberWorker<D> {
                     self.flush_lineage();
                 }
                 Some(DiskOp::Find { link, zxid }) => done.extend(self.find(link, zxid)),
-                Some(op) => match self.execute(&op) {
-                    Ok(answer) => {
-                        self.is_epoch_blocked &= !is_epoch_write(&op);
+                Some(op) => match (self.execute(&op), RequiredWrite::of(&op)) {
+                    (Ok(answer), write) => {
+                        self.blocked.take_if(|blocked| Some(*blocked) == write);
                         done.push(answer);
                     }
-                    // There was no space for the epoch file. The operation goes back to the front of the
-                    // queue, unless the role that requested it has ended. It is retried at once if the reserve
-                    // has made room, and otherwise in the next call.
-                    Err(e) if e.is_full() && is_epoch_write(&op) => {
+                    // The operation goes back to the front of the queue, unless the role that requested it has ended.
+                    // It is retried at once if the reserve has made room, and otherwise in the next call.
+                    (Err(e), Some(write)) if e.is_full() => {
                         self.waiting.push_front(op);
                         if !self.drop_ops_before_settle()
-                            && !self.worker.storage_mut().release_reserve_for_epoch()
+                            && !self.worker.storage_mut().release_reserve_for_data_dir()
                         {
-                            self.is_epoch_blocked = !mutant::on("unrecorded-epoch-stands-again");
-                            done.push(self.report_state(StorageState::Full));
+                            self.block(write, e, done);
                             break;
                         }
                     }
-                    Err(e) => self.worker.fail(e),
+                    (Err(e), _) => self.worker.fail(e),
                 },
             }
         }
@@ -368,6 +370,15 @@ impl<D: Disk> MemberWorker<D> {
             done.push(DiskDone::Failed(e.to_string()));
             self.waiting.clear();
         }
+    }
+
+    /// Reports that there is no space for `write`, which makes the member leave the ensemble.
+    fn block(&mut self, write: RequiredWrite, cause: StorageError, done: &mut Vec<DiskDone>) {
+        if write == RequiredWrite::LastCopy && self.blocked != Some(write) {
+            done.push(DiskDone::FilesNotKept(WithoutRemedy(&cause).to_string().into()));
+        }
+        self.blocked = Some(write).filter(|_| !mutant::on("unrecorded-epoch-stands-again"));
+        done.push(self.report_state(StorageState::Full));
     }
 
     /// Appends `first` and the appends that directly follow it in the queue, with one write and one sync. The
@@ -460,18 +471,15 @@ impl<D: Disk> MemberWorker<D> {
             DiskOp::Preserve(generation) => {
                 self.worker.storage().preserve_before_promotion(generation).map(DiskDone::Preserved)
             }
-            // An error of the next four operations is reported, but does not fail the storage.
-            DiskOp::KeepFiles => {
-                Ok(DiskDone::FilesKept(last_copy::begin(self.storage()).map_err(Into::into)))
-            }
+            DiskOp::KeepFiles => last_copy::begin(self.storage()).map(DiskDone::FilesKept),
             DiskOp::CopyOrKeepFiles(last) => {
-                let copied = self.storage().preserve_before_resync(last);
-                let kept = copied.or_else(|_| last_copy::begin(self.storage()));
-                Ok(DiskDone::FilesCopiedOrKept(kept.map_err(Into::into)))
+                let copied = self.worker.storage_mut().preserve_before_resync(last);
+                copied.or_else(|_| last_copy::begin(self.storage())).map(DiskDone::FilesCopiedOrKept)
             }
-            DiskOp::CopyHistory(last) => {
-                Ok(DiskDone::HistoryCopied(self.storage().preserve_before_resync(last).map_err(Into::into)))
-            }
+            // An error of the next two operations is reported, but does not fail the storage.
+            DiskOp::CopyHistory(last) => Ok(DiskDone::HistoryCopied(
+                self.worker.storage_mut().preserve_before_resync(last).map_err(Into::into),
+            )),
             DiskOp::SaveTail(ref tail) => {
                 Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(Into::into)))
             }
@@ -635,6 +643,20 @@ impl<D: Disk> MemberWorker<D> {
     }
 }
 
-fn is_epoch_write(op: &DiskOp) -> bool {
-    matches!(op, DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_))
+/// A small write besides the log, without which a member cannot join its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum RequiredWrite {
+    Epoch,
+    /// The directories for files that must survive the installation of a snapshot.
+    LastCopy,
+}
+
+impl RequiredWrite {
+    fn of(op: &DiskOp) -> Option<RequiredWrite> {
+        match op {
+            DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_) => Some(RequiredWrite::Epoch),
+            DiskOp::KeepFiles | DiskOp::CopyOrKeepFiles(_) => Some(RequiredWrite::LastCopy),
+            _ => None,
+        }
+    }
 }

@@ -108,6 +108,8 @@ impl DiskWatchdog {
         match done {
             // A log search runs on another thread, and a measurement writes nothing, so neither may reset the timer.
             DiskDone::Found { .. } | DiskDone::SpaceChanged(_) => return,
+            // The operation is still pending.
+            DiskDone::FilesNotKept(_) => return,
             DiskDone::Logged { durable, .. } => {
                 // One group commit completes every append up to the durable zxid.
                 let upto = durable.map(|durable| *durable.get());

@@ -32,7 +32,8 @@ pub enum DiskOp {
     /// the history.
     Preserve(Generation),
     /// Prepares a place in which the files are kept for good, because the leader lacks some of their data. The operation
-    /// that next replaces the files moves them there. An error does not count as a disk failure.
+    /// that next replaces the files moves them there. If there is no room for that place, this and
+    /// all later operations wait, as an append does.
     KeepFiles,
     /// Saves a copy of the history, which ends at this zxid and is about to be replaced by a snapshot. If no copy can be
     /// made, this acts like [`DiskOp::KeepFiles`], because the files would be the first to be deleted on a full disk.
@@ -126,9 +127,11 @@ pub enum DiskDone {
     /// The result of [`DiskOp::Preserve`]: the path of the copy.
     Preserved(PathBuf),
     /// The result of [`DiskOp::KeepFiles`]: the directory to which the files will be moved.
-    FilesKept(Result<PathBuf, SaveError>),
+    FilesKept(PathBuf),
     /// The result of [`DiskOp::CopyOrKeepFiles`]: the path of the copy, or the directory for the files.
-    FilesCopiedOrKept(Result<PathBuf, SaveError>),
+    FilesCopiedOrKept(PathBuf),
+    /// One of these two operations has begun to wait. A [`DiskDone::Logged`] that reports a full disk follows.
+    FilesNotKept(SaveError),
     /// The result of [`DiskOp::CopyHistory`]: the path of the copy.
     HistoryCopied(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::SaveTail`]: the path of the saved transactions.

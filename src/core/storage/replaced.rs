@@ -19,7 +19,7 @@ use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, is_full};
 use crate::types::{Zxid, mutant};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// More than one set is kept because an interrupted synchronization is followed by another installation.
 const KEPT_SETS: usize = 3;
@@ -107,13 +107,14 @@ fn copy_or_move<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()>
 /// Keeps a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
 pub fn keep_namesake<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
     for old in names::snapshots(disk, &dirs.snap())?.iter().filter(|old| old.zxid == zxid) {
+        let copy_to_new_set = || copy_again(disk, &old.path, &open_set(disk, dirs)?.snap());
         let copied = last_copy::incomplete(disk, dirs).and_then(|kept| match kept {
             // The logs of a last copy may have no other snapshot to start from, so it also needs the empty one.
             Some(set) => copy_or_move(disk, &old.path, &set.snap()),
             None if zxid == Zxid::ZERO => Ok(()),
-            None => copy_again(disk, &old.path, &open_set(disk, dirs)?.snap()),
+            None => if_possible(copy_to_new_set()).map(drop),
         });
-        if_possible(copied).map_err(|e| StorageError::io("cannot set aside", &old.path, &e))?;
+        copied.map_err(|e| cannot_set_aside(&old.path, &e))?;
     }
     Ok(())
 }
@@ -134,11 +135,18 @@ pub fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
         };
         let lineage = dirs.snap().join(names::LINEAGE);
         let lineage = disk.exists(&lineage)?.then_some(&lineage);
+        let set_file_aside = |file: &Path, folder: Option<PathBuf>| match folder {
+            Some(folder) if last_copy.is_some() => move_file(disk, file, &folder),
+            Some(folder) => {
+                if_possible(move_file(disk, file, &folder))?.map_or_else(|| disk.remove(file), Ok)
+            }
+            None => disk.remove(file),
+        };
         for file in snapshots.iter().map(|snapshot| &snapshot.path).chain(lineage) {
-            move_file(disk, file, set.as_ref().map(Dirs::snap).as_deref())?;
+            set_file_aside(file, set.as_ref().map(Dirs::snap))?;
         }
         for log in &logs {
-            move_file(disk, &log.path, set.as_ref().map(Dirs::log).as_deref())?;
+            set_file_aside(&log.path, set.as_ref().map(Dirs::log))?;
         }
         // The new names become durable before the old ones disappear.
         for folder in set.iter().chain([dirs]).flat_map(Dirs::folders) {
@@ -150,21 +158,29 @@ pub fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
             None => Ok(()),
         }
     };
-    move_all().map_err(|e| StorageError::io("cannot set aside the replaced files of", dirs.data(), &e))
+    move_all().map_err(|e| cannot_set_aside(dirs.data(), &e))
 }
 
-/// Moves `file` into `folder`, or removes it if there is no room for it.
-fn move_file<D: Disk>(disk: &D, file: &Path, folder: Option<&Path>) -> io::Result<()> {
-    let Some(folder) = folder else { return disk.remove(file) };
-    match if_possible(disk.rename(file, &folder.join(file.file_name().unwrap_or_default()))) {
-        Ok(Some(())) => Ok(()),
-        Ok(None) => disk.remove(file),
+/// A lack of space is an error only for a last copy. It stops the server, because the installation has begun.
+fn cannot_set_aside(path: &Path, cause: &io::Error) -> StorageError {
+    let error = StorageError::io("cannot set aside the replaced data in", path, cause);
+    if !error.is_full() {
+        return error;
+    }
+    error.with_remedy(
+        "free some disk space, and start the server again; remove nothing from version-2 or last-copy-*, which may \
+         have the last copy of some data",
+    )
+}
+
+fn move_file<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
+    match disk.rename(file, &folder.join(file.file_name().unwrap_or_default())) {
         // `version-2` is a mount point, or a link to another file system.
         Err(e) if e.kind() == io::ErrorKind::CrossesDevices => {
-            if_possible(copy_again(disk, file, folder))?;
+            copy_again(disk, file, folder)?;
             disk.remove(file)
         }
-        Err(e) => Err(e),
+        renamed => renamed,
     }
 }
 

@@ -184,8 +184,8 @@ impl<D: Disk> Storage<D> {
         self.space.free_space()
     }
 
-    /// Removes the reserve file if that makes room for an epoch file. Returns whether it was removed.
-    pub(crate) fn release_reserve_for_epoch(&mut self) -> bool {
+    /// Removes the reserve file if that makes room for a new file in `dataDir`. Returns whether it was removed.
+    pub(crate) fn release_reserve_for_data_dir(&mut self) -> bool {
         self.space.release_reserve_for(&self.dirs.snap())
     }
 
@@ -222,7 +222,7 @@ impl<D: Disk> Storage<D> {
 
     /// Copies the history, which ends at `last`, to `before-resync-<last>`, unless that copy exists, and
     /// returns its path.
-    pub(crate) fn preserve_before_resync(&self, last: Zxid) -> Result<PathBuf> {
+    pub(crate) fn preserve_before_resync(&mut self, last: Zxid) -> Result<PathBuf> {
         preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::into_fatal)
     }
 

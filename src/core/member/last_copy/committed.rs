@@ -57,6 +57,8 @@ pub(crate) struct CommittedBound {
     /// The bound: every transaction in the local log up to this zxid is committed. Later ones may be
     /// committed too.
     upto: Zxid,
+    /// The bound of the history that a snapshot is about to replace, until the disk has done so.
+    suspended: Option<Zxid>,
     /// The leader and epoch under which this member last served clients.
     source: Option<(ServerId, u32)>,
     /// The bound that was last submitted to the disk.
@@ -123,9 +125,19 @@ impl CommittedBound {
 
     /// Called before the log is replaced by a snapshot. The snapshot may belong to a different history, so
     /// the bound is reset.
-    pub(crate) fn snapshot_installed(&mut self) {
-        self.upto = Zxid::ZERO;
+    pub(crate) fn installation_begins(&mut self) {
+        self.suspended = Some(std::mem::replace(&mut self.upto, Zxid::ZERO));
         self.recorded = Zxid::ZERO;
+    }
+
+    pub(crate) fn snapshot_installed(&mut self) {
+        self.suspended = None;
+    }
+
+    /// Called when the disk has completed or dropped all operations of a role. If it has dropped an installation, the
+    /// old history is still there, and needs the protection of its bound.
+    pub(crate) fn disk_settled(&mut self) {
+        self.upto = self.suspended.take().unwrap_or(self.upto);
     }
 
     /// Returns the last zxid that the established leader of `epoch` had when it was elected. A leader announces

@@ -171,6 +171,7 @@ impl HistoryGuard {
     /// Makes the lineage describe the reloaded history, which ends at `last`.
     pub(crate) fn reload_lineage(&mut self, last: Zxid, source: TreeSource, master: Option<Lineage>) {
         if source == TreeSource::Snapshot {
+            self.committed.snapshot_installed();
             let previous_last = self.log.previous_last();
             self.log = LineageTracker::at_snapshot(master.unwrap_or(Lineage::ending_at(last)), last);
             self.log.set_previous_last(previous_last);

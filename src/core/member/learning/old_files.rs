@@ -53,7 +53,7 @@ pub(super) fn install_snapshot(link: LinkId, files: OldFiles, recent: &CommitWin
             save_tail(committed, recent, cx);
         }
     }
-    cx.history.committed_mut().snapshot_installed();
+    cx.history.committed_mut().installation_begins();
     cx.outbox.disk(DiskOp::Install { link });
 }
 

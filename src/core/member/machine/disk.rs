@@ -49,6 +49,8 @@ impl Member {
             | DiskDone::FilesCopiedOrKept(_)
             | DiskDone::HistoryCopied(_)
             | DiskDone::TailSaved(_) => {}
+            // The report of the full disk follows, and ends the role.
+            DiskDone::FilesNotKept(_) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;
@@ -101,6 +103,7 @@ impl Member {
 
     pub(super) fn log_settled(&mut self, last: Durable<Zxid>, now: Now) {
         if let MemberPhase::Electing(electing) = &mut self.phase {
+            self.cx.history.committed_mut().disk_settled();
             let readiness = electing.log_settled(last, &mut self.cx, now);
             self.start_election_if_ready(readiness, now);
         }

@@ -165,7 +165,7 @@ impl Cluster {
             MemberWorkerConfig { tree, window: config.window, snapshot_size_factor: Some(0.33) };
         let (worker, start) = found.split(policy, member_rules);
         let member = Member::new(config, start, self.now, Arc::new(NoopObserver));
-        let mut server = Server {
+        let server = Server {
             member,
             worker,
             ops: Vec::new(),
@@ -176,10 +176,16 @@ impl Cluster {
             stalled: false,
             is_nearly_full: false,
         };
-        for measured in server.worker.check_space() {
-            server.member.handle(MemberInput::Disk(measured), self.now);
-        }
         self.servers.insert(id, server);
+        self.check_space(id);
+    }
+
+    /// Runs the periodic check of the disk thread.
+    pub(crate) fn check_space(&mut self, id: i64) {
+        let server = self.servers.get_mut(&id).unwrap();
+        for done in server.worker.check_space() {
+            server.member.handle(MemberInput::Disk(done), self.now);
+        }
     }
 
     /// Crashes a member. Its unsynced writes are lost, and its connections break.

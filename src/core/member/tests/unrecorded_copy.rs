@@ -243,3 +243,28 @@ fn a_leader_whose_tree_is_in_doubt_does_not_replace_the_tree_that_can_repair_it(
     );
     assert!(kept(&cluster).is_empty());
 }
+
+#[test]
+fn a_member_that_cannot_keep_its_files_leaves_them_alone_until_it_can() {
+    for damage in [|_: &Cluster| (), empty_epoch_file] {
+        let mut cluster = with_data(1);
+        write_snapshot(&mut cluster);
+        remove_records(&cluster);
+        damage(&cluster);
+        replace_others(&mut cluster, 2, 0);
+        cluster.disks[&1].refuse_directories(true);
+        start_survivor(&mut cluster, 5000);
+        for _ in 0..3 {
+            cluster.check_space(1);
+            cluster.advance(2000);
+        }
+        assert!(!serves(&cluster) && cluster.servers[&1].member.shared().is_disk_full());
+        assert!(has_file(&cluster, "/log/version-2/log.100000001") && kept(&cluster).is_empty());
+
+        cluster.disks[&1].refuse_directories(false);
+        cluster.check_space(1);
+        cluster.advance(5000);
+        assert!(serves(&cluster) && has_file(&cluster, "/log/last-copy-1/version-2/log.100000001"));
+        cluster.assert_converged();
+    }
+}

@@ -13,13 +13,14 @@
 //!
 //! * A set accepts files only while it has the empty file [`names::INCOMPLETE`]. A move that recovery completes
 //!   therefore goes to the same set, and no later one can overwrite it. Removing that file needs no free space.
-//! * Nothing in Oxkeeper deletes or reduces a set.
+//! * Nothing in Oxkeeper deletes or reduces a set that has files, or deletes a file that cannot be moved to its set.
 
 use super::{create_set, numbered_dirs, set_numbers};
 use crate::disk::Disk;
-use crate::storage::Storage;
+use crate::storage::discarded::remove_files_in;
 use crate::storage::error::{Result, StorageError};
 use crate::storage::names::{self, Dirs, LAST_COPY_PREFIX};
+use crate::storage::{LogReader, Storage};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -33,14 +34,32 @@ pub(crate) fn begin<D: Disk>(storage: &Storage<D>) -> Result<PathBuf> {
     begin_in(&files.disk, &files.dirs)
 }
 
-pub fn begin_in<D: Disk>(disk: &D, dirs: &Dirs) -> Result<PathBuf> {
-    let create = || match incomplete(disk, dirs)? {
-        Some(set) => Ok(set),
-        None if dirs.folders().any(|folder| is_own_mount(disk, &folder)) => create_in(disk, &inside(dirs)),
-        None => create_in(disk, dirs).or_else(|_| create_in(disk, &inside(dirs))),
+/// Finds out whether [`begin`] would succeed. It leaves no new set, which would take the files of the next installation
+/// even if that one's leader has all data.
+pub(crate) fn try_begin<D: Disk>(storage: &Storage<D>) -> Result<()> {
+    let LogReader { disk, dirs, .. } = storage.reader();
+    let try_create = || match incomplete(&disk, &dirs)? {
+        Some(_) => Ok(()),
+        None => remove_empty(&disk, &create(&disk, &dirs)?),
     };
-    let set = create().map_err(|e| StorageError::io("cannot keep the old files in", dirs.data(), &e))?;
-    Ok(set.data().to_owned())
+    try_create().map_err(|e| cannot_keep(&dirs, &e))
+}
+
+pub fn begin_in<D: Disk>(disk: &D, dirs: &Dirs) -> Result<PathBuf> {
+    let set = incomplete(disk, dirs).and_then(|waiting| waiting.map_or_else(|| create(disk, dirs), Ok));
+    Ok(set.map_err(|e| cannot_keep(dirs, &e))?.data().to_owned())
+}
+
+fn cannot_keep(dirs: &Dirs, cause: &io::Error) -> StorageError {
+    StorageError::io("cannot keep the old files in", dirs.data(), cause)
+}
+
+fn create<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Dirs> {
+    if dirs.folders().any(|folder| is_own_mount(disk, &folder)) {
+        create_in(disk, &inside(dirs))
+    } else {
+        create_in(disk, dirs).or_else(|_| create_in(disk, &inside(dirs)))
+    }
 }
 
 /// Returns the parents of the sets that are inside `version-2`.
@@ -59,11 +78,29 @@ fn is_own_mount<D: Disk>(disk: &D, folder: &Path) -> bool {
 fn create_in<D: Disk>(disk: &D, parents: &Dirs) -> io::Result<Dirs> {
     let newest = set_numbers(disk, parents, LAST_COPY_PREFIX)?.pop().unwrap_or(0);
     let set = numbered_dirs(parents, LAST_COPY_PREFIX, newest.saturating_add(1));
-    create_set(disk, &set)?;
-    let _marked = disk.replace(&set.data().join(names::INCOMPLETE), b"")?;
+    let marked = create_set(disk, &set).and_then(|()| disk.replace(&set.data().join(names::INCOMPLETE), b""));
+    // Repeated attempts must not use up the last inodes.
+    let _marked = marked.inspect_err(|_| drop(remove_empty(disk, &set)))?;
     // The files are worth keeping even if there is no room for their description.
     let _ = disk.replace(&set.data().join(names::README), README.as_bytes());
     Ok(set)
+}
+
+/// Removes what has been created of a new set. This fails if the set has a file of a history.
+fn remove_empty<D: Disk>(disk: &D, set: &Dirs) -> io::Result<()> {
+    for root in [set.data(), set.data_log()] {
+        if !disk.exists(root)? {
+            continue;
+        }
+        let folder = root.join(names::VERSION_DIR);
+        if disk.exists(&folder)? {
+            disk.remove_dir(&folder)?;
+        }
+        remove_files_in(disk, root)?;
+        disk.remove_dir(root)?;
+        let _removed = disk.sync_dir(root.parent().unwrap_or(root))?;
+    }
+    Ok(())
 }
 
 /// Returns the set that is waiting for files, if there is one.
@@ -116,7 +153,7 @@ pub fn kept<D: Disk>(disk: &D, dirs: &Dirs) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::mem::MemDisk;
+    use crate::disk::mem::{InjectedIoError, MemDisk};
     use crate::storage::{replaced, set_aside};
     use crate::types::Zxid;
 
@@ -175,6 +212,26 @@ mod tests {
         disk.set_capacity(Some(disk.used()));
         install(&disk, &dirs, Zxid::ZERO).unwrap();
         assert_whole(&disk.crash_losing_all(), &dirs);
+    }
+
+    #[test]
+    fn no_file_is_lost_whichever_step_of_the_installation_finds_no_space() {
+        let (whole, dirs) = with_files(1);
+        begin_in(&whole, &dirs).unwrap();
+        let before = whole.state();
+        let begun = whole.ops();
+        install(&whole, &dirs, Zxid::ZERO).unwrap();
+        for step in 0..whole.ops() - begun {
+            let disk = MemDisk::with(before.clone());
+            disk.fail_at(disk.ops() + 1 + step, InjectedIoError::NoSpace, true);
+            if install(&disk, &dirs, Zxid::ZERO).is_err() {
+                let healed = MemDisk::with(disk.state());
+                install(&healed, &dirs, Zxid(9)).unwrap();
+                assert_whole(&healed, &dirs);
+            } else {
+                assert_whole(&MemDisk::with(disk.state()), &dirs);
+            }
+        }
     }
 
     #[test]

@@ -62,23 +62,24 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         match &done {
             // Not fatal: the member resynchronizes from scratch instead.
             DiskDone::NotTruncated(why) => warn!("{why}"),
-            DiskDone::Preserved(path)
-            | DiskDone::FilesKept(Ok(path))
-            | DiskDone::FilesCopiedOrKept(Ok(path)) => warn!(
-                "the leader may lack writes that this member had; a copy is in {}: compare it with \
-                 oxkeeper diff",
-                path.display()
-            ),
+            DiskDone::Preserved(path) | DiskDone::FilesKept(path) | DiskDone::FilesCopiedOrKept(path) => {
+                warn!(
+                    "the leader may lack writes that this member had; a copy is in {}: compare it with \
+                     oxkeeper diff",
+                    path.display()
+                )
+            }
             DiskDone::HistoryCopied(Ok(path)) | DiskDone::TailSaved(Ok(path)) => {
                 info!(
                     "the leader's history may replace some local transactions; a copy of them is in {}",
                     path.display()
                 );
             }
-            DiskDone::FilesKept(Err(why))
-            | DiskDone::FilesCopiedOrKept(Err(why))
-            | DiskDone::HistoryCopied(Err(why))
-            | DiskDone::TailSaved(Err(why)) => {
+            DiskDone::FilesNotKept(why) => error!(
+                "{why}; the leader may lack writes that only this member has, so the member leaves its files \
+                 unchanged, and joins when it can keep them: free some disk space, but remove nothing from version-2"
+            ),
+            DiskDone::HistoryCopied(Err(why)) | DiskDone::TailSaved(Err(why)) => {
                 warn!(
                     "the leader's history may replace some local transactions, and saving a copy of them \
                      failed: {why}"
