@@ -101,7 +101,9 @@ fn purge(dirs: &Dirs, keep: usize, out: &mut dyn Write) -> Result<(), PurgeError
         output::report_write_error("purge", written);
     }
     remove_all(&disk, dirs, old)?;
-    replaced::purge(&disk, dirs, keep);
+    for deletion in replaced::purge(&disk, dirs, keep) {
+        output::report_write_error("purge", writeln!(out, "{deletion}"));
+    }
     Ok(())
 }
 

@@ -638,6 +638,11 @@ impl<D: Disk> MemberWorker<D> {
         self.worker.purge(keep)
     }
 
+    /// Returns a notice for each set or copy of old data that was deleted since the last call, other than by a purge.
+    pub fn take_deletions(&mut self) -> Vec<Notice> {
+        self.worker.storage_mut().take_deletions()
+    }
+
     pub fn storage(&self) -> &Storage<D> {
         self.worker.storage()
     }

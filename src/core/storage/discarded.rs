@@ -13,9 +13,11 @@
 //!
 //! * A `before-*` directory has a `README` only while it is complete: that file is written last and removed first.
 
+use super::error::Notice;
 use super::names::{self, Dirs};
 use crate::disk::{Disk, DiskFile};
 use crate::limits::STORAGE_READ_BUFFER;
+use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -53,9 +55,37 @@ pub(super) fn mark_complete<D: Disk>(disk: &D, root: &Path, text: &str) -> io::R
     disk.replace(&root.join(names::README), text.as_bytes()).map(drop)
 }
 
+/// Why discarded history is deleted.
+#[derive(Clone, Copy)]
+pub(super) enum Deletion {
+    Superseded,
+    LowSpace,
+}
+
+impl Deletion {
+    pub(super) fn notice(self, what: impl Display) -> Notice {
+        match self {
+            Deletion::Superseded => {
+                Notice::info(format!("deleted {what}, because enough newer data is kept"))
+            }
+            Deletion::LowSpace => {
+                Notice::warning(format!("deleted {what}, because the disk is low on space"))
+            }
+        }
+    }
+}
+
+/// Removes a copy, and returns a notice if that has deleted any of its files. A failure is no reason to stop the server.
+pub(super) fn delete_copy<D: Disk>(disk: &D, root: &Path, why: Deletion) -> Option<Notice> {
+    let count_files = || disk.list(&Dirs::new(root, root).snap()).map_or(0, |files| files.len());
+    let before = count_files();
+    let _ = remove_copy(disk, root);
+    (count_files() < before).then(|| why.notice(format_args!("the old data in {}", root.display())))
+}
+
 /// Removes a copy. Files that an operator has placed next to the copy's `version-2` directory are kept, and
 /// so is the directory that contains them.
-pub(super) fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
+fn remove_copy<D: Disk>(disk: &D, root: &Path) -> io::Result<()> {
     // Remove the README first, so that a crash cannot leave a partial copy that looks complete.
     let readme = root.join(names::README);
     if disk.exists(&readme)? {

@@ -13,8 +13,8 @@
 //! * Only the newest [`RESYNC_COPIES`] `before-resync-*` copies are kept. An old one is removed only after
 //!   the new one is complete.
 
-use super::discarded::{self, Naming, copy, is_complete, remove_copy, remove_files_in};
-use super::error::{Result, StorageError};
+use super::discarded::{self, Deletion, Naming, copy, delete_copy, is_complete, remove_files_in};
+use super::error::{Notice, Result, StorageError};
 use super::names::{self, Dirs};
 use super::snapshot::find_valid;
 use crate::disk::Disk;
@@ -41,7 +41,8 @@ pub(super) fn before_promotion<D: Disk>(disk: &D, dirs: &Dirs, generation: Gener
 }
 
 /// Copies the history, which ends at `last`, to `before-resync-<last>` and removes the oldest such copies.
-pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<PathBuf> {
+/// Returns the path of the copy, and a notice for each removed one.
+pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Result<(PathBuf, Vec<Notice>)> {
     let root = dirs.data().join(format!("{}{:x}", names::BEFORE_RESYNC_PREFIX, last.0));
     let mut others =
         resync_copies(disk, dirs).map_err(|e| StorageError::io("cannot list", dirs.data(), &e))?;
@@ -53,14 +54,15 @@ pub(super) fn before_resync<D: Disk>(disk: &D, dirs: &Dirs, last: Zxid) -> Resul
     );
     let root = preserve(disk, dirs, root, &text)?;
     // Remove incomplete copies, and complete ones beyond the limit. The new copy counts toward the limit.
+    let mut notices = Vec::new();
     for (age, (number, path)) in others.iter().rev().enumerate() {
         if number.is_none() || age + 1 >= RESYNC_COPIES {
             // The new copy is already durable, so a failed removal must not stop the member. It is retried
             // when the next copy is made.
-            let _ = remove_copy(disk, path);
+            notices.extend(delete_copy(disk, path, Deletion::Superseded));
         }
     }
-    Ok(root)
+    Ok((root, notices))
 }
 
 /// Lists the `before-resync-*` directories with their sequence numbers, oldest first. Incomplete copies have

@@ -12,9 +12,10 @@
 
 pub mod last_copy;
 
-use super::discarded::{self, Naming, copy, is_complete, remove_copy};
-use super::error::{Result, StorageError};
+use super::discarded::{self, Deletion, Naming, copy, delete_copy, is_complete};
+use super::error::{Notice, Result, StorageError};
 use super::names::{self, Dirs};
+use super::purge::Outdated;
 use super::snapshot::find_valid;
 use crate::disk::{Disk, DiskFile, is_full};
 use crate::types::{Zxid, mutant};
@@ -214,7 +215,8 @@ impl KeptBytes {
 /// Before the newest set is deleted, it is reduced to the files that its final state needs.
 ///
 /// A file that cannot be deleted is left alone, because that is no reason to stop the server.
-pub(super) fn trim<D: Disk>(disk: &D, dirs: &Dirs, min_free: u64) -> KeptBytes {
+pub(super) fn trim<D: Disk>(disk: &D, dirs: &Dirs, min_free: u64) -> (KeptBytes, Vec<Notice>) {
+    let mut notices = Vec::new();
     let numbers = numbers(disk, dirs).unwrap_or_default();
     let sets: Vec<Dirs> = numbers.into_iter().map(|number| set_dirs(dirs, number)).collect();
     let fitting =
@@ -222,19 +224,21 @@ pub(super) fn trim<D: Disk>(disk: &D, dirs: &Dirs, min_free: u64) -> KeptBytes {
     for (index, oldest) in sets.iter().enumerate() {
         let remaining = &sets[index..];
         if remaining.len() == 1 && fitting(remaining).is_none() {
-            let _ = reduce(disk, oldest);
+            notices.extend(reduce(disk, oldest, Deletion::LowSpace));
         }
         if let Some(kept) = fitting(remaining).filter(|_| remaining.len() <= KEPT_SETS) {
-            return kept;
+            return (kept, notices);
         }
-        remove_set(disk, oldest);
+        let why = if remaining.len() > KEPT_SETS { Deletion::Superseded } else { Deletion::LowSpace };
+        notices.extend(remove_set(disk, oldest, why));
     }
-    KeptBytes::default()
+    (KeptBytes::default(), notices)
 }
 
 /// Deletes what ZooKeeper's purge would have deleted if the files had stayed in `version-2`: each set counts as one
 /// of the `keep` snapshots. The final state of the newest set is always kept.
-pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) {
+pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) -> Vec<Notice> {
+    let mut notices = Vec::new();
     let live = super::purge::regular_snapshots(disk, dirs, keep).unwrap_or_default();
     let kept_sets = keep.saturating_sub(live.len()).max(1);
     let sets = numbers(disk, dirs).unwrap_or_default().into_iter().rev().map(|number| set_dirs(dirs, number));
@@ -242,23 +246,32 @@ pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, keep: usize) {
     let complete = sets.filter(|set| is_complete(disk, set.data()).unwrap_or(false));
     for (age, set) in complete.enumerate() {
         if age >= kept_sets {
-            remove_set(disk, &set);
+            notices.extend(remove_set(disk, &set, Deletion::Superseded));
         } else if age > 0 || live.len() >= keep {
-            let _ = reduce(disk, &set);
+            notices.extend(reduce(disk, &set, Deletion::Superseded));
         }
     }
+    notices
 }
 
-fn remove_set<D: Disk>(disk: &D, set: &Dirs) {
-    for root in [set.data_log(), set.data()] {
-        let _ = remove_copy(disk, root);
-    }
+fn remove_set<D: Disk>(disk: &D, set: &Dirs, why: Deletion) -> Vec<Notice> {
+    [set.data_log(), set.data()].into_iter().filter_map(|root| delete_copy(disk, root, why)).collect()
 }
 
 /// Deletes all files of a set except the newest snapshot and the logs after it.
-fn reduce<D: Disk>(disk: &D, set: &Dirs) -> Result<()> {
-    let Some(newest) = find_valid(disk, &set.snap(), 1)?.pop() else { return Ok(()) };
-    super::purge::remove_all(disk, set, super::purge::older_than(disk, set, newest.zxid)?).map(drop)
+fn reduce<D: Disk>(disk: &D, set: &Dirs, why: Deletion) -> Option<Notice> {
+    let newest = find_valid(disk, &set.snap(), 1).ok()?.pop()?;
+    let older = super::purge::older_than(disk, set, newest.zxid).ok()?;
+    if older == Outdated::default() {
+        return None;
+    }
+    let outcome = super::purge::remove_all(disk, set, older).map_or("some", |_| "all");
+    Some(
+        why.notice(format_args!(
+            "{outcome} files of {} that precede its newest snapshot",
+            set.data().display()
+        )),
+    )
 }
 
 #[cfg(test)]
@@ -304,7 +317,11 @@ mod tests {
         disk.set_capacity(Some(disk.used() + 1500));
         trim(&disk, &dirs, 0);
         assert_eq!(numbers(&disk, &dirs).unwrap(), [2, 3]);
-        trim(&disk, &dirs, 10_000);
+        let (_, notices) = trim(&disk, &dirs, 10_000);
+        for set in ["/log/before-snapshot-2", "/log/before-snapshot-3"] {
+            let text = format!("deleted the old data in {set}, because the disk is low on space");
+            assert!(notices.contains(&Notice::warning(text)), "{notices:?}");
+        }
         assert!(numbers(&disk, &dirs).unwrap().is_empty());
     }
 }

@@ -59,6 +59,8 @@ pub struct Storage<D: Disk> {
     database: Database,
     /// The size of the files that installed snapshots have replaced, or `None` if it has to be measured.
     replaced: Option<replaced::KeptBytes>,
+    /// The deletions of old data that [`Storage::take_deletions`] has not returned yet.
+    deletions: Vec<Notice>,
 }
 
 /// Damaged files, which stay untouched until a leader is available to replace them.
@@ -95,6 +97,7 @@ impl<D: Disk> Storage<D> {
             damaged: None,
             database,
             replaced: None,
+            deletions: Vec::new(),
         }
     }
 
@@ -223,7 +226,15 @@ impl<D: Disk> Storage<D> {
     /// Copies the history, which ends at `last`, to `before-resync-<last>`, unless that copy exists, and
     /// returns its path.
     pub(crate) fn preserve_before_resync(&mut self, last: Zxid) -> Result<PathBuf> {
-        preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::into_fatal)
+        let (copy, deletions) =
+            preserve::before_resync(&self.disk, &self.dirs, last).map_err(StorageError::into_fatal)?;
+        self.deletions.extend(deletions);
+        Ok(copy)
+    }
+
+    /// Returns a notice for each set or copy of old data that was deleted since the last call, other than by a purge.
+    pub(crate) fn take_deletions(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.deletions)
     }
 
     /// Saves a copy of transactions that are about to be removed from the log. A failure is not fatal.
@@ -292,7 +303,9 @@ impl<D: Disk> Storage<D> {
     pub fn check_space(&mut self) -> DiskHealth {
         let min_free = self.rules.room.good_from + self.rules.room.reserve;
         if self.replaced.is_none_or(|kept| kept.is_excessive(&self.disk, &self.dirs, min_free)) {
-            self.replaced = Some(replaced::trim(&self.disk, &self.dirs, min_free));
+            let (kept, deletions) = replaced::trim(&self.disk, &self.dirs, min_free);
+            self.replaced = Some(kept);
+            self.deletions.extend(deletions);
         }
         self.space.check();
         self.since_check = 0;
@@ -482,8 +495,8 @@ impl<D: Disk> Storage<D> {
             return Ok(Vec::new());
         }
         self.guarded(|s| {
-            let removed = purge::purge(&s.disk, &s.dirs, keep)?;
-            replaced::purge(&s.disk, &s.dirs, keep);
+            let mut removed = purge::purge(&s.disk, &s.dirs, keep)?;
+            removed.extend(replaced::purge(&s.disk, &s.dirs, keep));
             s.replaced = None;
             let left = names::logs(&s.disk, &s.dirs.log())?;
             let stays = |name| left.iter().any(|l| l.first == name);

@@ -18,7 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::executor::Submit;
-use super::log_activity::LogActivity;
+use super::log_activity::{LogActivity, log_notice};
 use super::message::CoreMessage;
 use super::queue::{Queue, TakeOutcome};
 use super::slow_syncs::SlowSyncs;
@@ -168,8 +168,10 @@ impl<D: Disk> DiskThread<D> {
                     worker.refresh();
                     worker.check_space()
                 }));
+                self.log_deletions();
             }
             if ends {
+                self.log_deletions();
                 disk.worker.lock().refresh();
                 return self.settle(MemberWorker::settle);
             }
@@ -241,6 +243,11 @@ impl<D: Disk> DiskThread<D> {
         if self.disk.activity.has_written() {
             self.disk.activity.maintain(|| settle(&mut self.disk.worker.lock()));
         }
+    }
+
+    fn log_deletions(&self) {
+        let deletions = self.disk.worker.lock().take_deletions();
+        deletions.iter().for_each(log_notice);
     }
 
     fn purge(&self) {
