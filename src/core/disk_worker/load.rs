@@ -192,8 +192,8 @@ impl SnapshotVisitor for DiskLoader<'_> {
     fn node(&mut self, node: &SnapshotNode<'_>) -> std::result::Result<(), RebuildError> {
         self.count_record(LoadProgress::Znodes);
         self.last_change = self.last_change.max(last_change_of(&node.stat));
-        self.seen_changes.record(Zxid(node.stat.czxid));
-        self.seen_changes.record(Zxid(node.stat.mzxid));
+        self.seen_changes.record(Zxid(node.stat.czxid), node.stat.ctime);
+        self.seen_changes.record(Zxid(node.stat.mzxid), node.stat.mtime);
         self.rebuild.node(node)
     }
 }

@@ -52,22 +52,33 @@ impl Comparison<'_> {
             && (is_partial || self.has_own_changes());
         let lacks_change =
             log.committed_change().is_some_and(|zxid| theirs.lineage.contains(zxid) == Some(false));
-        // The first change in an ensemble can be an uncommitted tail, and two prospective leaders can each assign an
-        // id. In both cases the histories have something in common.
-        let has_same_id =
-            own.lineage.ensemble_id.is_some() && own.lineage.ensemble_id == theirs.lineage.ensemble_id;
-        let is_unrelated = !has_same_id
-            && self.shared_up_to() == Zxid::ZERO
-            && theirs.lineage.contains(own.lineage.last()) != Some(true);
-        let is_other_ensemble =
-            theirs.lineage.has_never_changed() || own.lineage.has_other_id_than(&theirs.lineage);
         let may_have_changed = is_partial && theirs.lineage.contains(own.lineage.last()) == Some(false);
         let has_data = log.seen_change().is_some() || may_have_changed;
         // Sessions alone can take an empty ensemble past the zxid of the last local change.
         let lacks_all_changes = theirs.lineage.has_never_changed()
             && log.seen_change().is_some_and(|zxid| theirs.lineage.contains(zxid) == Some(true));
-        (lacks_commit || lacks_change || lacks_all_changes || (has_data && is_unrelated && is_other_ensemble))
+        (lacks_commit || lacks_change || lacks_all_changes || (has_data && self.is_other_ensemble()))
             && !mutant::on("missing-data-unnoticed")
+    }
+
+    /// Returns whether there is evidence that the two histories have different origins.
+    fn is_other_ensemble(&self) -> bool {
+        let Comparison { log, own, theirs } = *self;
+        let own = &own.lineage;
+        let theirs = &theirs.lineage;
+        if own.ensemble_id.is_some() && own.ensemble_id == theirs.ensemble_id {
+            return false;
+        }
+        // Two prospective leaders can each assign an id, but their histories then have something in common.
+        let is_unrelated = self.shared_up_to() == Zxid::ZERO && theirs.contains(own.last()) != Some(true);
+        // The lineage of files from ZooKeeper begins at their snapshot. It also shares nothing with the leader's if that
+        // snapshot has an uncommitted tail, or if the leader's lineage begins later. Only an ensemble's first change can
+        // be both a foundation and uncommitted. Of damaged files, nothing but their last zxid may be known.
+        let lacks = |zxid| theirs.contains(zxid) == Some(false);
+        let lacks_foundation =
+            log.foundations().any(lacks) || (log.seen_change().is_none() && lacks(own.last()));
+        (is_unrelated && (lacks_foundation || theirs.has_never_changed() || own.has_other_id_than(theirs)))
+            || log.predates(theirs)
     }
 
     /// Returns whether only a snapshot may replace the local history.

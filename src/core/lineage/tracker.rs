@@ -28,21 +28,26 @@ pub struct LineageTracker {
     previous_last: Option<Zxid>,
     /// The zxid of the snapshot that was last loaded or installed.
     snapshot: Zxid,
+    /// The transaction before the log segment that leads up to the snapshot, if that segment begins within an epoch.
+    covered_base: Option<Zxid>,
     seen: SeenChanges,
 }
 
-/// The latest changes that znodes or transactions have shown. Unlike [`Lineage::last_change`], which is only an upper
+/// The changes that znodes or transactions have shown. Unlike [`Lineage::last_change`], which is only an upper
 /// bound, these zxids are certain to be changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SeenChanges {
     latest: Option<Zxid>,
     /// The latest change in an epoch before that of `latest`.
     earlier: Option<Zxid>,
+    earliest: Option<Zxid>,
+    /// The highest wall-clock time of any transaction that has been seen, whether or not it was a change.
+    newest_time: i64,
 }
 
 impl SeenChanges {
-    /// Records a change. The order of the calls does not matter.
-    pub(crate) fn record(&mut self, zxid: Zxid) {
+    /// Records a change that was made at the wall-clock time `time`. The order of the calls does not matter.
+    pub(crate) fn record(&mut self, zxid: Zxid, time: i64) {
         // `/zookeeper/config` can have the zxid that starts an epoch, which is not a transaction.
         if zxid <= Zxid::ZERO || zxid.counter() == 0 {
             return;
@@ -52,9 +57,11 @@ impl SeenChanges {
             self.earlier = self.earlier.max(Some(latest.min(zxid)));
         }
         self.latest = Some(latest.max(zxid));
+        self.earliest = Some(self.earliest.unwrap_or(zxid).min(zxid));
+        self.newest_time = self.newest_time.max(time);
     }
 
-    /// Returns the recorded changes up to `last`, latest first.
+    /// Returns the latest recorded changes up to `last`, latest first.
     fn up_to(self, last: Zxid) -> impl Iterator<Item = Zxid> {
         [self.latest, self.earlier].into_iter().flatten().filter(move |zxid| *zxid <= last)
     }
@@ -91,8 +98,10 @@ impl LineageTracker {
 
     /// Records the changes that the znodes of the snapshot show.
     pub(crate) fn set_seen_changes(&mut self, seen: SeenChanges) {
+        let last = self.lineage.last();
         self.seen = SeenChanges::default();
-        seen.up_to(self.lineage.last()).for_each(|zxid| self.seen.record(zxid));
+        seen.up_to(last).for_each(|zxid| self.seen.record(zxid, seen.newest_time));
+        self.seen.earliest = seen.earliest.filter(|zxid| *zxid <= last);
     }
 
     /// Continues the history of damaged files up to `last`, from the lineage that was stored with them.
@@ -114,6 +123,33 @@ impl LineageTracker {
     pub(crate) fn committed_change(&self) -> Option<Zxid> {
         let last = self.lineage.last();
         self.seen.up_to(last).find(|zxid| zxid.epoch() < last.epoch())
+    }
+
+    /// Returns transactions that the rest of the history has built on, and that an uncommitted tail does not reach back
+    /// to: the first known change, the end of an earlier log segment, and a snapshot whose epoch went on after it. A
+    /// server puts uncommitted transactions into a snapshot only at an election, which ends their epoch.
+    pub(super) fn foundations(&self) -> impl Iterator<Item = Zxid> {
+        let last = self.lineage.last();
+        let is_continued = |zxid: &Zxid| zxid.counter() != 0 && zxid.epoch() == last.epoch() && *zxid < last;
+        [self.seen.earliest, self.covered_base, Some(self.snapshot).filter(is_continued)]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Returns whether `other` began an epoch in which this history has a change only after everything in this history
+    /// was written.
+    ///
+    /// An epoch has one writer, and so one clock. Its first transaction cannot be younger than all the later ones, unless
+    /// that clock was set back by more than the rest of the history took. This shows different writers even if the local
+    /// history has only a snapshot, which has no fingerprints.
+    pub(super) fn predates(&self, other: &Lineage) -> bool {
+        let SeenChanges { latest, earlier, earliest, newest_time } = self.seen;
+        let has_change_in =
+            |epoch| [latest, earlier, earliest].into_iter().flatten().any(|zxid| zxid.epoch() == epoch);
+        other.spans.iter().any(|span| {
+            matches!(span.origin, SpanOrigin::Epoch(first) if first.time > newest_time)
+                && has_change_in(span.first.epoch())
+        })
     }
 
     pub(super) fn has_unknown_writer(&self) -> bool {
@@ -139,6 +175,11 @@ impl LineageTracker {
     pub(crate) fn set_covered(&mut self, covered: LineageTracker) {
         self.lineage.record_change(covered.lineage.last_change);
         self.change = covered.change;
+        let first = covered.lineage.spans.first().map(|span| span.first);
+        self.covered_base = first.filter(|first| first.counter() > 1).map(|first| Zxid(first.0 - 1));
+        // These changes only date the history. The znodes may have been deleted since, and are then no data to keep.
+        self.seen.earliest = self.seen.earliest.into_iter().chain(covered.seen.earliest).min();
+        self.seen.newest_time = self.seen.newest_time.max(covered.seen.newest_time);
         self.recent = covered.recent;
     }
 
@@ -152,8 +193,9 @@ impl LineageTracker {
         if !matches!(kind, kind::CREATE_SESSION | kind::CLOSE_SESSION | kind::ERROR) {
             self.lineage.record_change(zxid);
             self.change = Some((zxid, fingerprint.hash));
-            self.seen.record(zxid);
+            self.seen.record(zxid, fingerprint.time);
         }
+        self.seen.newest_time = self.seen.newest_time.max(fingerprint.time);
         if zxid.0 != self.lineage.last().0.wrapping_add(1) {
             self.recent.clear();
         } else if self.recent.len() == RECENT_HASHES {
@@ -181,6 +223,7 @@ impl LineageTracker {
         self.recent.truncate(self.recent_index(last).map_or(0, |index| index + 1));
         self.lineage.set_last(last);
         self.snapshot = self.snapshot.min(last);
+        self.covered_base = self.covered_base.filter(|zxid| *zxid <= last);
         self.set_seen_changes(self.seen);
     }
 

@@ -11,12 +11,23 @@ use crate::lineage::{
 use crate::member::config::MemberConfig;
 use crate::member::timing::Timing;
 use crate::peer_proto::Notification;
-use crate::replica::TreeSource;
+use crate::replica::{Divergence, TreeSource};
 use crate::txn;
 use crate::types::{Instant, Rule, ServerId, Zxid, mutant};
 use crate::zab::{DurableState, Proposal, Quorums};
 use std::num::NonZeroU64;
 use std::sync::Arc;
+
+/// What shows that a member's files belong to the ensemble that it follows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Provenance {
+    /// They have an ensemble id or a record of commits, have no data, or came from a leader.
+    Known,
+    /// Only their zxids. They are from ZooKeeper, or a copy of its kind of files.
+    Presumed,
+    /// Their tree has differed from the leader's at the first comparison, so they may be another ensemble's.
+    Refuted,
+}
 
 /// What a member knows about its own history and those of the other voters.
 #[derive(Debug)]
@@ -29,6 +40,7 @@ pub(crate) struct HistoryGuard {
     committed: CommittedBound,
     /// Describes the log, including the appends that are not durable yet.
     log: LineageTracker,
+    provenance: Provenance,
     voters: VoterHistories,
     /// What could be read of damaged files. It serves only to check a leader, and is never reported to other members.
     readable: Option<Arc<ReadableHistory>>,
@@ -44,6 +56,12 @@ impl HistoryGuard {
         committed: Zxid,
         readable: Option<ReadableHistory>,
     ) -> HistoryGuard {
+        let is_unrecorded = committed == Zxid::ZERO && log.lineage().ensemble_id().is_none();
+        let provenance = if is_unrecorded && !log.lineage().has_never_changed() {
+            Provenance::Presumed
+        } else {
+            Provenance::Known
+        };
         // A shortened log has lost its record of commits. Its beginning still counts as committed, because later
         // transactions followed it.
         let foundation = log.previous_last().map_or(Zxid::ZERO, |_| log.lineage().foundation());
@@ -60,6 +78,7 @@ impl HistoryGuard {
             state,
             committed,
             log,
+            provenance,
             voters,
             readable: readable.map(Arc::new),
             epoch_wait: None,
@@ -172,6 +191,7 @@ impl HistoryGuard {
     pub(crate) fn reload_lineage(&mut self, last: Zxid, source: TreeSource, master: Option<Lineage>) {
         if source == TreeSource::Snapshot {
             self.committed.snapshot_installed();
+            self.provenance = Provenance::Known;
             let previous_last = self.log.previous_last();
             self.log = LineageTracker::at_snapshot(master.unwrap_or(Lineage::ending_at(last)), last);
             self.log.set_previous_last(previous_last);
@@ -187,6 +207,23 @@ impl HistoryGuard {
 
     pub(crate) fn set_ensemble_id(&mut self, id: NonZeroU64) {
         self.log.set_ensemble_id(id);
+    }
+
+    /// Called when the tree differs from a digest that Oxkeeper has computed. Returns whether this has just shown that
+    /// the files may be the last copy of another ensemble's data.
+    pub(crate) fn record_divergence(&mut self, divergence: &Divergence) -> bool {
+        self.mark_suspect();
+        // A tree that has matched before was the ensemble's, and has been corrupted since.
+        let is_refuted = self.provenance == Provenance::Presumed && divergence.last_match.is_none();
+        if is_refuted {
+            self.provenance = Provenance::Refuted;
+        }
+        is_refuted
+    }
+
+    /// Returns whether the files must be kept for good when a snapshot replaces them, whoever has sent it.
+    pub(crate) fn has_foreign_tree(&self) -> bool {
+        self.provenance == Provenance::Refuted
     }
 
     /// See [`HistoryState::mark_suspect`].

@@ -45,7 +45,7 @@ pub(super) fn install_snapshot(link: LinkId, files: OldFiles, recent: &CommitWin
         let committed = cx.history.committed().upto();
         let was_standalone =
             *cx.promises.current_epoch.get() == 0 || cx.history.lineage().has_standalone_tail();
-        if files == OldFiles::Kept {
+        if files == OldFiles::Kept || cx.history.has_foreign_tree() {
             cx.outbox.disk(DiskOp::KeepFiles);
         } else if files == OldFiles::Copied || (committed > Zxid::ZERO && was_standalone) {
             cx.outbox.disk(DiskOp::CopyOrKeepFiles(last));

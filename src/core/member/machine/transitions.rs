@@ -123,8 +123,11 @@ impl Member {
         // A member with a diverged tree abstains until its tree has been replaced. The evidence is saved for
         // the operator.
         if let Some(divergence) = cx.replica.divergence() {
-            cx.history.mark_suspect();
             cx.outbox.disk(DiskOp::SaveDivergence(Box::new(divergence.clone())));
+            // The files have the leader's lineage by now, so only the waiting set preserves this finding across a restart.
+            if cx.history.record_divergence(divergence) {
+                cx.outbox.disk(DiskOp::KeepFiles);
+            }
         }
         self.flush_delayed_inputs(delayed_inputs, now);
         // The disk has a single queue, so `Settle` completes after every operation of the role, and reports

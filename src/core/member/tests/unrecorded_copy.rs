@@ -170,8 +170,15 @@ fn a_restore_is_not_reported_as_a_loss() {
     }
 }
 
-#[test]
-fn an_uncommitted_tail_in_a_snapshot_is_set_aside_without_a_report() {
+/// Exchanges the disk of a stopped member with that of member 1.
+fn swap_disks(cluster: &mut Cluster, id: i64) {
+    let first = cluster.disks[&1].clone();
+    let other = cluster.disks[&id].clone();
+    cluster.disks.extend([(id, first), (1, other)]);
+}
+
+/// Returns a stopped ensemble in which member 1 has ZooKeeper's files, with an uncommitted write in their snapshot.
+fn with_tail_in_snapshot() -> Cluster {
     let mut cluster = with_data(1);
     restart(&mut cluster, &[1, 2, 3]);
     let leader = cluster.elect();
@@ -180,10 +187,15 @@ fn an_uncommitted_tail_in_a_snapshot_is_set_aside_without_a_report() {
     followers.iter().for_each(|id| cluster.servers.get_mut(id).unwrap().stalled = true);
     assert_eq!(cluster.create(&mut client, "/unacknowledged"), None);
     stop_all(&mut cluster);
-    let (first, last) = (cluster.disks[&1].clone(), cluster.disks[&leader].clone());
-    cluster.disks.extend([(leader, first), (1, last)]);
+    swap_disks(&mut cluster, leader);
     write_snapshot(&mut cluster);
     remove_records(&cluster);
+    cluster
+}
+
+#[test]
+fn an_uncommitted_tail_in_a_snapshot_is_set_aside_without_a_report() {
+    let mut cluster = with_tail_in_snapshot();
     restart(&mut cluster, &[2, 3]);
     start_survivor(&mut cluster, 5000);
     assert!(serves(&cluster) && !cluster.exists(1, "/unacknowledged") && cluster.exists(1, "/old-1-9"));
@@ -266,5 +278,140 @@ fn a_member_that_cannot_keep_its_files_leaves_them_alone_until_it_can() {
         cluster.advance(5000);
         assert!(serves(&cluster) && has_file(&cluster, "/log/last-copy-1/version-2/log.100000001"));
         cluster.assert_converged();
+    }
+}
+
+/// Lets `members` serve one epoch for each entry of `creates`, in which a client creates that many znodes.
+fn serve_epochs(cluster: &mut Cluster, members: &[i64], name: &str, creates: &[u32]) {
+    for (epoch, count) in (1..).zip(creates) {
+        restart(cluster, members);
+        cluster.elect();
+        if *count > 0 {
+            let mut client = cluster.connect(2);
+            for n in 0..*count {
+                assert_eq!(cluster.create(&mut client, &format!("/{name}-{epoch}-{n}")), Some(0));
+            }
+        }
+    }
+}
+
+/// Leaves member 1 only a snapshot, so that none of its transactions can be compared with the leader's.
+fn remove_logs(cluster: &Cluster) {
+    let disk = &cluster.disks[&1];
+    let files = disk.state().names.into_keys();
+    files.filter(|path| path.starts_with("/log/version-2")).for_each(|path| disk.remove(&path).unwrap());
+}
+
+/// Returns an ensemble whose stopped member 1 has ZooKeeper's files, while the others serve a new history. Their clocks
+/// are `later_ms` ahead of the old history.
+fn with_replacements(old: &[u32], new: &[u32], later_ms: i64, has_logs: bool) -> Cluster {
+    let mut cluster = Cluster::stopped(3, 0, &[], as_in_production);
+    serve_epochs(&mut cluster, &[1, 2, 3], "old", old);
+    stop_all(&mut cluster);
+    write_snapshot(&mut cluster);
+    remove_records(&cluster);
+    if !has_logs {
+        remove_logs(&cluster);
+    }
+    cluster.disks.retain(|id, _| *id == 1);
+    cluster.now.wall_ms += later_ms;
+    serve_epochs(&mut cluster, &[2, 3], "new", new);
+    cluster
+}
+
+/// Returns whether member 1 follows its leader, and has the data of `old` in a last copy.
+fn follows_with_last_copy(cluster: &Cluster, old: &[u32]) -> bool {
+    let znode = format!("/old-{}-99", old.len());
+    let state = cluster.disks[&1].state();
+    let has_znode =
+        |path: &PathBuf| state.read(path).unwrap().windows(znode.len()).any(|name| name == znode.as_bytes());
+    let is_kept = state.names.keys().filter(|path| path.starts_with("/data/last-copy-1")).any(has_znode);
+    is_kept && serves(cluster) && !cluster.exists(1, &znode)
+}
+
+/// The creates in each epoch, by the old ensemble and by the replacements.
+const LAYOUTS: [(&[u32], &[u32]); 8] = [
+    (&[100], &[3]),
+    (&[100], &[3, 3]),
+    (&[100], &[150, 3]),
+    (&[100], &[150]),
+    (&[0, 100], &[3, 3, 3]),
+    (&[5, 100], &[20, 3, 3]),
+    (&[100, 100], &[3, 3, 3]),
+    (&[100], &[0, 5]),
+];
+
+#[test]
+fn writes_to_the_replacements_do_not_hide_the_last_copy() {
+    for (old, new) in LAYOUTS {
+        for damage in [|_: &Cluster| (), empty_epoch_file] {
+            let mut cluster = with_replacements(old, new, 60_000, false);
+            damage(&cluster);
+            start_survivor(&mut cluster, 5000);
+            assert!(follows_with_last_copy(&cluster, old), "{old:?} {new:?}");
+            cluster.assert_converged();
+        }
+    }
+}
+
+#[test]
+fn a_survivor_whose_log_reaches_back_refuses_the_replacements_or_keeps_its_files() {
+    for (old, new) in LAYOUTS {
+        let mut cluster = with_replacements(old, new, 60_000, true);
+        start_survivor(&mut cluster, 5000);
+        let refuses = cluster.servers[&1].member.refuses_leader();
+        assert!(refuses || follows_with_last_copy(&cluster, old), "{old:?} {new:?}");
+    }
+}
+
+#[test]
+fn the_last_copy_is_kept_without_the_evidence_of_the_clocks() {
+    // The leader lacks the first change, or its first transactions reveal another tree.
+    for new in [&[0, 5][..], &[150]] {
+        let mut cluster = with_replacements(&[100], new, -60_000, false);
+        start_survivor(&mut cluster, 8000);
+        assert!(follows_with_last_copy(&cluster, &[100]), "{new:?}");
+        cluster.assert_converged();
+    }
+}
+
+#[test]
+fn a_member_that_lags_at_its_migration_reports_no_last_copy() {
+    for (has_logs, do_others_have_records) in [(true, true), (true, false), (false, true), (false, false)] {
+        let mut cluster = with_data(1);
+        write_snapshot(&mut cluster);
+        remove_records(&cluster);
+        if !has_logs {
+            remove_logs(&cluster);
+        }
+        cluster.now.wall_ms += 60_000;
+        serve_epochs(&mut cluster, &[2, 3], "new", &[3, 3]);
+        stop_all(&mut cluster);
+        // The lineages of the others then begin after the end of member 1's history.
+        for id in [2, 3].into_iter().filter(|_| !do_others_have_records) {
+            swap_disks(&mut cluster, id);
+            write_snapshot(&mut cluster);
+            remove_records(&cluster);
+            swap_disks(&mut cluster, id);
+        }
+        serve_epochs(&mut cluster, &[2, 3], "later", &[3]);
+        start_survivor(&mut cluster, 5000);
+        assert!(serves(&cluster) && cluster.exists(1, "/later-1-2") && cluster.exists(1, "/old-1-9"));
+        assert!(kept(&cluster).is_empty(), "{has_logs} {do_others_have_records}");
+    }
+}
+
+#[test]
+fn an_uncommitted_tail_is_not_reported_after_the_ensemble_has_moved_on() {
+    for has_logs in [true, false] {
+        let mut cluster = with_tail_in_snapshot();
+        if !has_logs {
+            remove_logs(&cluster);
+        }
+        cluster.now.wall_ms += 60_000;
+        serve_epochs(&mut cluster, &[2, 3], "new", &[3]);
+        start_survivor(&mut cluster, 5000);
+        assert!(serves(&cluster) && !cluster.exists(1, "/unacknowledged") && cluster.exists(1, "/new-1-2"));
+        assert!(kept(&cluster).is_empty(), "{has_logs}");
     }
 }
