@@ -17,7 +17,7 @@ STARTS = "start zk1, start zk2, start zk3"
 class Restore(Lab):
     def setUp(self):
         super().setUp()
-        self.backup = shutil.copytree(REPOSITORY / "tests/data/released/backup", self.path / "the backup")
+        self.backup = shutil.copytree(REPOSITORY / "tests/data/released/0.1.0-36c7ec9/backup", self.path / "the backup")
         for host in self.hosts.values():
             host.write(EPOCH, 5)
             host.write("logs/version-2/log.500000001", "previous")
@@ -36,7 +36,7 @@ class Restore(Lab):
 
     def has_backup(self, host):
         command = ["oxkeeper", "diff", host.root / "my data", "--log-dir-a", host.root / "logs"]
-        subprocess.run([*command, REPOSITORY / "tests/data/released/backup"], capture_output=True, check=True)
+        subprocess.run([*command, REPOSITORY / "tests/data/released/0.1.0-36c7ec9/backup"], capture_output=True, check=True)
 
     def test_all_stop_before_the_epoch_is_chosen_and_all_are_restored_before_one_starts(self):
         def observe(step):

@@ -15,6 +15,8 @@
 
 pub mod media;
 pub mod mem;
+#[cfg(test)]
+pub(crate) mod released;
 
 use std::io;
 use std::path::{Path, PathBuf};

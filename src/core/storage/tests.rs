@@ -4,6 +4,7 @@ mod corners;
 mod covered;
 mod damaged;
 mod index;
+mod released;
 mod repeats;
 
 use super::log::read::tests::entry;

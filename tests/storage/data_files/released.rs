@@ -1,8 +1,7 @@
 //! Checks that files written by an earlier release can still be read: a data directory, its backup, an audit
 //! log and an ACL plan.
 //!
-//! `tests/data/released` was written by commit 36c7ec9 and has format 1 of Oxkeeper's own files. Never
-//! regenerate it. A release that changes a format must add another directory next to it.
+//! `tests/data/released/README.md` describes the samples.
 
 use crate::data_files::backup::{path_str, read_tree, run, run_ok, spec};
 use crate::data_files::files::state_of;
@@ -11,7 +10,7 @@ use crate::support::ox;
 use std::path::{Path, PathBuf};
 
 fn released() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/0.1.0-36c7ec9")
 }
 
 #[test]

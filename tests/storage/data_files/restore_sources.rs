@@ -26,7 +26,7 @@ impl Site {
     }
 
     fn add_archive(&self, name: &str) {
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/backup");
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/released/0.1.0-36c7ec9/backup");
         copy_into(&released, &self.path(name)).unwrap();
     }
 
