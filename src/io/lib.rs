@@ -38,6 +38,9 @@ pub mod server;
 pub mod tls;
 pub mod version;
 
+#[cfg(test)]
+mod released;
+
 // The modules of the core that this crate uses, which it names as `crate::types` and so on.
 use oxkeeper_core::{
     auth, config, disk, disk_worker, error, jute, lineage, member, peer_proto, proto, replica, session,

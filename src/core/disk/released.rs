@@ -28,6 +28,7 @@ fn load(from: &Path, disk: &MemDisk, to: &Path) {
             load(&entry.path(), disk, &to.join(entry.file_name()));
         }
     } else {
+        disk.create_dir_all(to.parent().unwrap()).unwrap();
         let _synced = disk.replace(to, &fs::read(from).unwrap()).unwrap();
     }
 }

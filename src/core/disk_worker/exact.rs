@@ -56,3 +56,34 @@ impl ExactFrom {
         Some(ExactFrom { snapshot, digest: ZxidDigest { zxid: at, version, digest } })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::released::samples;
+    use crate::storage::log::read::SegmentReader;
+    use std::path::Path;
+
+    #[test]
+    fn a_released_file_names_a_snapshot_and_the_digest_of_a_logged_transaction() {
+        for (release, disk) in samples("exact") {
+            let dirs = Dirs::new(Path::new("/exact"), Path::new("/exact"));
+            let exact = ExactFrom::load(&disk, &dirs).expect(&release);
+            let snapshots = names::snapshots(&disk, &dirs.snap()).unwrap();
+            assert!(snapshots.iter().any(|snapshot| snapshot.zxid == exact.snapshot), "{release}");
+            let log = &names::logs(&disk, &dirs.log()).unwrap()[0];
+            let mut reader = SegmentReader::open(&disk, &log.path).unwrap();
+            let logged = loop {
+                let entry = reader.next_entry().unwrap().expect(&release);
+                if entry.zxid == exact.digest.zxid {
+                    break txn::decode(entry.bytes).unwrap().digest.unwrap();
+                }
+            };
+            assert_eq!(
+                (exact.digest.version, exact.digest.digest),
+                (logged.version, logged.digest),
+                "{release}"
+            );
+        }
+    }
+}

@@ -295,4 +295,19 @@ mod tests {
         assert_eq!(cache.record(b"second", 2).unwrap(), Freshness::Fresh);
         assert_eq!(load(&data).record(b"second", 3).unwrap(), Freshness::Replayed);
     }
+
+    #[test]
+    fn a_released_cache_refuses_the_token_that_it_has_seen() {
+        for sample in crate::released::samples("kerberos") {
+            let directory = tempfile::tempdir().unwrap();
+            fs::copy(sample.join("krb5.seen"), directory.path().join("krb5.seen")).unwrap();
+            let mut cache = load(directory.path());
+            let accepted = cache.current.started.unwrap();
+            let year_2027_onward = 1_798_761_600..1 << 32;
+            assert!(year_2027_onward.contains(&accepted), "{sample:?}: {accepted}");
+            let token = fs::read(sample.join("token")).unwrap();
+            let authenticator = crate::kerberos::token::ap_req(&token).unwrap().authenticator.cipher;
+            assert_eq!(cache.record(authenticator, accepted).unwrap(), Freshness::Replayed, "{sample:?}");
+        }
+    }
 }

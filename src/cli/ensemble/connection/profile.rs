@@ -164,4 +164,27 @@ mod tests {
             assert!(error.contains(expected), "{error}");
         }
     }
+
+    #[test]
+    fn released_profiles_have_their_options() {
+        let releases =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/released")).unwrap();
+        let mut folders: Vec<_> =
+            releases.map(|release| release.unwrap().path().join("generated/admin")).collect();
+        folders.retain(|folder| folder.join("profile").exists());
+        assert!(!folders.is_empty());
+        for folder in folders {
+            let profile = read(&folder.join("profile")).unwrap();
+            let mut tls = TlsArgs::default();
+            tls.set("--tls", "");
+            tls.set("--tls-ca", folder.join("../clients/ca.pem"));
+            assert_eq!(profile.tls, tls, "{folder:?}");
+            assert_eq!(
+                profile.connect_string(),
+                "zk1.example.com:2281,zk2.example.com:2281,zk3.example.com:2281"
+            );
+            assert_eq!(profile.login.keytab, Some(folder.join("admin.keytab")));
+            assert_eq!(profile.login.principal.as_deref(), Some("keeper@EXAMPLE.COM"), "{folder:?}");
+        }
+    }
 }

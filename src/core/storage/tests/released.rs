@@ -9,9 +9,11 @@ use crate::storage::backup_status::{SyncPoint, read_last_backup};
 use crate::storage::mark::MarkFiles;
 use crate::storage::replaced::last_copy;
 use crate::storage::side_files::SideFiles;
-use crate::storage::{Dirs, discarded, names, preserve, replaced, set_aside};
+use crate::storage::space::SpaceMonitor;
+use crate::storage::{Dirs, SpaceThresholds, discarded, names, preserve, replaced, set_aside};
 use crate::types::Zxid;
 use crate::types::backup::LastBackup;
+use std::io::Read as _;
 use std::path::Path;
 
 fn dirs(path: &str) -> Dirs {
@@ -58,6 +60,19 @@ fn marks_keep_their_optional_lines() {
     }
     for (release, disk) in samples("doubtful") {
         assert!(MarkFiles::load(&disk, &dirs("/doubtful")).expect(&release).doubtful, "{release}");
+    }
+}
+
+#[test]
+fn a_reserve_is_released() {
+    for (release, disk) in samples("reserve.gz") {
+        let mut reserve = Vec::new();
+        flate2::read::GzDecoder::new(&read(&disk, "/reserve.gz")[..]).read_to_end(&mut reserve).unwrap();
+        disk.create_dir_all(Path::new("/z/oxkeeper")).unwrap();
+        let _synced = disk.replace(Path::new("/z/oxkeeper/reserve"), &reserve).unwrap();
+        let used = disk.used();
+        SpaceMonitor::new(disk.clone(), dirs("/z"), SpaceThresholds::default()).release_reserve();
+        assert_eq!(used - disk.used(), 8 << 20, "{release}");
     }
 }
 

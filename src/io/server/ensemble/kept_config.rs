@@ -164,4 +164,21 @@ mod tests {
             .to_string();
         assert!(why.contains("/log/oxkeeper/configuration") && why.contains("remove this file"), "{why}");
     }
+
+    #[test]
+    fn released_fallbacks_have_their_members() {
+        for sample in crate::released::samples("fallback") {
+            for name in [names::CONFIGURATION, names::NEXT_CONFIGURATION] {
+                let text = std::fs::read_to_string(sample.join(name)).unwrap();
+                let kept = FallbackConfig::new(MemDisk::default(), "/".into());
+                let _synced = kept.disk.replace(&Path::new("/").join(name), text.as_bytes()).unwrap();
+                let mut quorum = Settings::default().quorum;
+                kept.load_if_newer(&mut quorum).unwrap();
+                let loaded =
+                    if name == names::CONFIGURATION { quorum.ensemble } else { quorum.last_seen.unwrap() };
+                assert_eq!((loaded.version, loaded.members.len()), (0x1_0000_0002, 4), "{sample:?}");
+                assert_eq!(dynamic_text(&loaded, true), text, "{sample:?}");
+            }
+        }
+    }
 }

@@ -71,3 +71,18 @@ impl GroupTable {
         affected
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_released_cache_has_its_groups_and_users() {
+        for file in crate::released::samples("groups.cache") {
+            let table = GroupTable::load(&file).unwrap();
+            let group = Group { id: 54_321, members: ["ann", "nobody"].map(str::to_owned).into() };
+            assert_eq!(table.groups, [("sample-admins".to_owned(), group)].into(), "{file:?}");
+            assert_eq!(table.users, [("nobody".to_owned(), [54_321, 65_534].into())].into(), "{file:?}");
+        }
+    }
+}
