@@ -215,6 +215,9 @@ fn the_image_serves_without_root_and_takes_volumes_over() {
         assert!(
             run_checked(image.command(&given, &variables, &whoami)).expect("an answer").contains("sasl: bob")
         );
+        let root_acl = ["/usr/bin/zkCli.sh", "-server", &address, "getAcl", "/"];
+        let acl = run_checked(image.command(&given, &variables, &root_acl)).expect("an answer");
+        assert!(acl.contains("'sasl,'bob") && !acl.contains("anyone"), "{acl}");
         assert!(run_checked(image.command(&[], &[], &whoami)).is_err(), "JVMFLAGS requires authentication");
         assert_eq!(terminate(&mut server), Some(0), "{}", server.log());
         assert!(!server.log().contains("hunter2") && !server.log().contains("no effect"), "{}", server.log());

@@ -14,7 +14,7 @@ use crate::limits::{
 use crate::proto::ErrorCodes;
 use crate::session::SessionPasswords;
 use crate::tree::TreeConfig;
-use crate::types::{ServerId, mutant};
+use crate::types::{Acl, Id, ServerId, mutant, perms};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -55,6 +55,8 @@ pub struct ReplicaConfig {
     pub max_transaction: usize,
     /// The settings of the tree, such as whether digests and extended znode types are enabled.
     pub tree: TreeConfig,
+    /// The ACL for the built-in znodes of a new tree. If it is empty, they stay open.
+    pub root_acl: Vec<Acl>,
     /// `enforceQuota`.
     pub enforce_quota: bool,
     /// The size limits that `limit.<name>.*` sets on subtrees.
@@ -160,6 +162,12 @@ impl ReplicaConfig {
                 emulate_353_ttl: s.tree.emulate_353_ttl_nodes,
                 hash_seed,
             },
+            root_acl: s
+                .tree
+                .root_users
+                .iter()
+                .map(|user| Acl { perms: perms::ALL, id: Id::new("sasl", user) })
+                .collect(),
             enforce_quota: s.tree.enforce_quota,
             subtree_limits: SubtreeLimits::new(&s.fair_share),
             memory: Arc::new(MemoryGuard::new(s.limits.multi_read)),
@@ -203,6 +211,7 @@ pub fn providers(s: &Settings) -> Providers {
     // when a setting is present that makes sense only with SASL.
     let sasl = class("SASLAuthenticationProvider")
         || auth.kerberos_keytab.is_some()
+        || !s.tree.root_users.is_empty()
         || auth.session_require_client_sasl_auth;
     Providers {
         digest: auth.digest_enabled.then_some(auth.digest_alg),

@@ -307,6 +307,21 @@ pub(crate) fn enables_passwords(variables: &ContainerEnv) -> bool {
     SECTIONS.iter().any(|section| variables.is_enabled(section.switch).unwrap_or(false))
 }
 
+/// Returns the users to whom Bitnami's image restricts a new tree. Invalid variables name none, because they do not
+/// keep a container with its own configuration files from starting.
+pub(crate) fn root_users(variables: &ContainerEnv) -> Vec<String> {
+    if !variables.is_enabled("ZOO_ENABLE_AUTH").unwrap_or(false) {
+        return Vec::new();
+    }
+    let mut users: Vec<String> =
+        split(&variables.text("ZOO_SERVER_USERS").ok().flatten().unwrap_or_default())
+            .map(str::to_owned)
+            .collect();
+    users.sort();
+    users.dedup();
+    users
+}
+
 /// Quotes and escapes a value for a JAAS file.
 fn quoted(value: &str) -> String {
     format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))

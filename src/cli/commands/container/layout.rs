@@ -30,6 +30,15 @@ pub(crate) struct ContainerLayout {
     pub data_log: Option<PathBuf>,
 }
 
+impl ContainerLayout {
+    /// Returns whether changing from the directories of `old` to these would leave snapshots or logs behind.
+    pub(crate) fn would_abandon(&self, old: &ContainerLayout) -> bool {
+        let has_data = |layout: &ContainerLayout| layout.data.join(names::VERSION_DIR).is_dir();
+        let logs_in = |layout: &ContainerLayout| has_logs(layout.data_log.as_ref().unwrap_or(&layout.data));
+        (has_data(old) && !has_data(self)) || (logs_in(old) && !logs_in(self))
+    }
+}
+
 /// A container's file system and its mount points.
 pub(crate) struct Volumes {
     root: PathBuf,
@@ -87,11 +96,14 @@ impl Volumes {
 
     fn is_mount_point(&self, path: &Path) -> bool {
         // Two tests are needed. Only the mount table reveals a bind mount within one file system, and only
-        // the device number is available without `/proc`. The fifth field of a `mountinfo` line is the mount
-        // point.
-        let listed = self.mount_table.lines().any(|line| line.split(' ').nth(4).map(Path::new) == Some(path));
+        // the device number is available without `/proc`.
         let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
-        listed || device(path) != device(&self.root)
+        self.is_in_mount_table(path) || device(path) != device(&self.root)
+    }
+
+    pub(crate) fn is_in_mount_table(&self, path: &Path) -> bool {
+        // The fifth field of a `mountinfo` line is the mount point.
+        self.mount_table.lines().any(|line| line.split(' ').nth(4).map(Path::new) == Some(path))
     }
 }
 

@@ -121,6 +121,10 @@ impl MemberHosts {
         Ok(id.unwrap_or(1))
     }
 
+    pub(crate) fn ids(&self) -> Vec<u64> {
+        self.0.iter().map(|(id, _)| *id).collect()
+    }
+
     fn is_ensemble(&self) -> bool {
         self.0.len() > 1
     }

@@ -4,6 +4,7 @@
 //! ZooKeeper image and of the Bitnami image, so that existing manifests keep working.
 
 mod environment;
+mod generated;
 mod layout;
 mod members;
 mod report;
@@ -99,7 +100,7 @@ fn client_jaas_flag(directory: &Path, variables: &ContainerEnv) -> Option<String
     jaas.section("Client").map(|_| format!("-D{JAAS_PROPERTY}={}", path.display()))
 }
 
-/// Generates any missing files and runs the server until it stops.
+/// Brings the generated files up to date and runs the server until it stops.
 fn serve(config: &Path, variables: ContainerEnv) -> Result<ExitStatus, ContainerError> {
     let mut additions = ContainerOverrides::default();
     for name in FLAG_VARIABLES {
@@ -112,6 +113,7 @@ fn serve(config: &Path, variables: ContainerEnv) -> Result<ExitStatus, Container
     prepare(config, &variables, &Volumes::of_process())?;
     let jaas = setup::implicit_jaas_file(config, &variables)?;
     let property = Vec::from_iter(jaas.map(|path| format!("{JAAS_PROPERTY}={}", path.display())));
+    additions.root_users = environment::root_users(&variables);
     // Logging is not set up yet, so the warnings are passed to the server, which logs them at startup.
     additions.warnings = variables.into_warnings().iter().map(ToString::to_string).collect();
     let args = ServeArgs {

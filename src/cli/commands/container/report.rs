@@ -42,8 +42,16 @@ pub(crate) enum ContainerError {
     },
     /// Password authentication uses DIGEST-MD5, which FIPS mode forbids.
     PasswordsInFipsMode,
+    /// A value makes the generated `zoo.cfg` an invalid properties file.
+    BadEscape,
     Unwritable {
         path: PathBuf,
+        cause: io::Error,
+    },
+    /// A generated file no longer matches the variables, and cannot be replaced.
+    Outdated {
+        path: PathBuf,
+        copy: PathBuf,
         cause: io::Error,
     },
 }
@@ -88,6 +96,16 @@ impl fmt::Display for ContainerError {
             Self::PasswordsInFipsMode => f.write_str(
                 "password authentication uses DIGEST-MD5, which FIPS mode forbids; set ZOO_FIPS_MODE=no",
             ),
+            Self::BadEscape => {
+                f.write_str("a variable contains an invalid \\u escape; write each backslash twice")
+            }
+            Self::Outdated { path, copy, cause } => write!(
+                f,
+                "the variables have changed, but {} cannot be written again: {cause}; make it and its directory \
+                 writable, or remove {} to keep the file as it is",
+                path.display(),
+                copy.display()
+            ),
             Self::Unwritable { path, cause } => write!(
                 f,
                 "cannot create {}: {cause}; mount a volume there that user {} can write to, or run the \
@@ -110,15 +128,16 @@ pub(crate) enum ContainerWarning {
     DataOutsideVolume { data: PathBuf },
     /// A configuration file is mounted at a path that the entry point does not read.
     UnusedConfig { path: PathBuf },
-    /// The variables give values that differ from those in the existing `zoo.cfg`.
+    /// The variables give values that differ from those in the operator's `zoo.cfg`.
     KeysNotApplied { config: PathBuf, keys: Vec<String> },
-    /// The variables give users or passwords that differ from those in the existing JAAS file.
+    /// The variables give users or passwords that differ from those in the operator's JAAS file.
     UsersNotApplied { jaas: PathBuf },
     /// Users are listed, but the variable that enables authentication for them is off.
     UsersNotEnabled { users: &'static str, switch: &'static str },
-    /// The Bitnami image would restrict the ACL of the root znode on this first start, but this image does
-    /// not.
-    OpenRoot,
+    /// The variables name other data directories, which lack the files of those in use.
+    DataNotMoved { data: PathBuf },
+    /// `ZOO_SERVERS` lists other members than the dynamic configuration file.
+    MembersNotApplied { dynamic: PathBuf },
     /// Neither a variable nor the host name identifies this member, so it gets the id 1.
     DefaultServerId,
     /// `ZOO_PORT` names another port than the one that is configured.
@@ -150,22 +169,29 @@ impl fmt::Display for ContainerWarning {
             ),
             Self::KeysNotApplied { config, keys } => write!(
                 f,
-                "{} already exists, so the variables for {} have no effect; edit the file, or remove it to have it \
-                 generated again",
+                "{} was edited, mounted or written by an earlier release, so the variables for {} have no \
+                 effect; edit the file, or remove it to have it generated again",
                 config.display(),
                 keys.join(", ")
             ),
             Self::UsersNotApplied { jaas } => write!(
                 f,
-                "{} already exists, so the different users or passwords in the environment variables \
-                 have no effect; edit the file, or remove both it and zoo.cfg to have them generated \
-                 again",
+                "{} was edited, mounted or written by an earlier release, so the different users or passwords in the \
+                 environment variables have no effect; edit the file, or remove it to have it generated again",
                 jaas.display()
             ),
             Self::UsersNotEnabled { users, switch } => write!(f, "{users} has no effect unless you set {switch}=yes"),
-            Self::OpenRoot => f.write_str(
-                "ZOO_ENABLE_AUTH lets clients authenticate, but unlike Bitnami's image this one does not restrict the \
-                 ACLs of /, /zookeeper and /zookeeper/quota; set them with zkCli.sh setAcl PATH sasl:USER:cdrwa",
+            Self::DataNotMoved { data } => write!(
+                f,
+                "the new data directories lack this server's files, so it keeps using {} and its log directory; stop \
+                 the container, and move myid and the version-2 directories to the new ones",
+                data.display()
+            ),
+            Self::MembersNotApplied { dynamic } => write!(
+                f,
+                "ZOO_SERVERS lists other members than {}, which is used because of reconfigEnabled; change the \
+                 members with reconfig, and keep ZOO_SERVERS up to date for new containers",
+                dynamic.display()
             ),
             Self::PortNotApplied => f.write_str(
                 "ZOO_PORT applies only to server.N lines in ZOO_SERVERS that have no client port; to change the \

@@ -1,9 +1,10 @@
-//! Creates the files that a container is missing, and warns if existing files contradict its environment
-//! variables.
+//! Brings a container's files in line with its environment variables, and warns where it must not.
 //!
 //! # Invariants
 //!
-//! * An existing `zoo.cfg`, JAAS file or `myid` is never modified.
+//! * An existing `myid`, and a file that the operator has edited or mounted, is never modified.
+//! * A change of the variables never separates a server from its data, or from the members that a reconfiguration
+//!   has set.
 //! * New files are accessible only to their owner, because they may contain passwords.
 
 use std::collections::BTreeMap;
@@ -13,14 +14,16 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::environment::{enables_passwords, jaas, zoo_cfg};
+use super::generated::{GeneratedFile, Origin};
 use super::layout::{ContainerLayout, ImageFlavor, Volumes};
 use super::members::MemberHosts;
 use super::report::{ContainerError, ContainerWarning};
 use super::variables::ContainerEnv;
+use crate::config::dynamic::static_text;
 use crate::config::myid::parse_myid;
 use crate::config::properties::parse_properties;
+use crate::config::quorum::Ensemble;
 use crate::config::sources::FLAG_VARIABLES;
-use crate::storage::names;
 
 /// The name of the generated JAAS file, which is the same as in the Bitnami image.
 pub(crate) const JAAS_FILE: &str = "zoo_jaas.conf";
@@ -32,7 +35,7 @@ pub(crate) fn config_directory(variables: &ContainerEnv) -> Result<PathBuf, Cont
     Ok(variables.text("ZOO_CONF_DIR")?.unwrap_or_else(|| "/conf".to_owned()).into())
 }
 
-/// Creates the files and directories needed to start a server from `config`. A missing `config` is generated
+/// Creates or updates the files and directories needed to start a server from `config`, which is generated
 /// only if it is the default `zoo.cfg`.
 pub(crate) fn prepare(
     config: &Path,
@@ -44,12 +47,11 @@ pub(crate) fn prepare(
     let is_default = config == directory.join("zoo.cfg");
     if is_default {
         warn_of_unused_configs(config, variables)?;
+        update_config(config, variables, volumes, &layout)?;
+    } else if config.exists() {
+        warn_of_ignored_variables(config, variables, layout.image);
     }
-    if config.exists() {
-        warn_of_ignored_variables(config, &directory, variables, layout.image);
-    } else if is_default {
-        generate(config, &directory, variables, &layout)?;
-    }
+    update_users(config, variables, volumes)?;
     // If the configuration is missing, is unreadable or has no `dataDir`, leave it to the server to report
     // the error.
     let mut keys = read_keys(config);
@@ -80,55 +82,134 @@ pub(crate) fn implicit_jaas_file(
     config: &Path,
     variables: &ContainerEnv,
 ) -> Result<Option<PathBuf>, ContainerError> {
-    let in_flags = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
-    let is_named = read_keys(config).contains_key(JAAS_PROPERTY) || FLAG_VARIABLES.into_iter().any(in_flags);
-    if is_named || !enables_passwords(variables) {
+    if names_jaas_file(config, variables) || !enables_passwords(variables) {
         return Ok(None);
     }
     let path = config_directory(variables)?.join(JAAS_FILE);
     if !path.exists() {
         let Some(users) = jaas(variables)? else { return Ok(None) };
-        create_file(&path, &users)?;
+        GeneratedFile::at(&path).write(users.as_bytes(), &users)?;
     }
     Ok(Some(path))
 }
 
-/// Writes a new `zoo.cfg` and, if the variables define users, a JAAS file.
-fn generate(
-    config: &Path,
-    directory: &Path,
-    variables: &ContainerEnv,
-    layout: &ContainerLayout,
-) -> Result<(), ContainerError> {
-    // Validate all variables before writing the first file. A file left by a failed start would be used
-    // unchanged by the next start.
-    let settings = zoo_cfg(variables, layout.image)?;
-    let users = jaas(variables)?;
-    create_directory(&layout.data)?;
-    let mut text = format!("dataDir={}\n", layout.data.display());
-    if let Some(logs) = &layout.data_log {
-        create_directory(logs)?;
-        text.push_str(&format!("dataLogDir={}\n", logs.display()));
-    }
-    create_directory(directory)?;
-    if let Some(users) = users {
-        let path = directory.join(JAAS_FILE);
-        create_file(&path, &users)?;
-        warn_of_ignored_users(&path, &users, variables);
-        text.push_str(&format!("{JAAS_PROPERTY}={}\n", path.display()));
-    }
-    if variables.is_enabled("ZOO_ENABLE_AUTH")? && !layout.data.join(names::VERSION_DIR).exists() {
-        variables.warn(ContainerWarning::OpenRoot);
-    }
-    create_file(config, &(text + &settings))
+/// Returns whether `config` or the JVM flags select a JAAS file.
+fn names_jaas_file(config: &Path, variables: &ContainerEnv) -> bool {
+    let in_flags = |name| variables.list(name).is_ok_and(|flags| flags.contains(JAAS_PROPERTY));
+    read_keys(config).contains_key(JAAS_PROPERTY) || FLAG_VARIABLES.into_iter().any(in_flags)
 }
 
-/// Warns about variables that have no effect because `config` already exists.
-///
-/// Unlike the official image and the Bitnami image, the Oxkeeper image makes `/conf` a volume, so a generated
-/// file can outlive the variables that it was generated from.
-fn warn_of_ignored_variables(config: &Path, directory: &Path, variables: &ContainerEnv, image: ImageFlavor) {
-    // The variables are not used when the file exists, so an invalid one must not prevent the server from
+/// Writes the default `zoo.cfg` from the variables, unless it is the operator's.
+fn update_config(
+    config: &Path,
+    variables: &ContainerEnv,
+    volumes: &Volumes,
+    layout: &ContainerLayout,
+) -> Result<(), ContainerError> {
+    let existing = read_keys(config);
+    let old_layout = existing.get("dataDir").map(|data| ContainerLayout {
+        image: layout.image,
+        data: data.into(),
+        data_log: existing.get("dataLogDir").map(PathBuf::from),
+    });
+    let kept_layout = old_layout.filter(|old| layout.would_abandon(old));
+    let used_layout = kept_layout.as_ref().unwrap_or(layout);
+    // An invalid variable matters only if the file is generated.
+    let wanted = config_text(config, variables, used_layout);
+    let dynamic = DynamicConfig::of(&existing);
+    let reconfigured = |text: &str| dynamic.as_ref()?.apply_to(text);
+    let file = GeneratedFile::at(config);
+    let origin = file.origin(volumes, wanted.as_deref().ok(), reconfigured);
+    if origin == Origin::Operator {
+        warn_of_ignored_variables(config, variables, layout.image);
+        return Ok(());
+    }
+    let wanted = wanted?;
+    if let Some(kept) = kept_layout.as_ref() {
+        variables.warn(ContainerWarning::DataNotMoved { data: kept.data.clone() });
+    }
+    create_directory(&used_layout.data)?;
+    used_layout.data_log.iter().try_for_each(|logs| create_directory(logs))?;
+    create_directory(&config_directory(variables)?)?;
+    let Some(dynamic) = dynamic.as_ref().filter(|_| origin == Origin::Reconfigured) else {
+        return file.write(wanted.as_bytes(), &wanted);
+    };
+    let ids = |keys| MemberHosts::from_config(&keys).ids();
+    let listed = ids(parse_keys(wanted.as_bytes()));
+    if !listed.is_empty() && listed != ids(read_keys(Path::new(&dynamic.path))) {
+        variables.warn(ContainerWarning::MembersNotApplied { dynamic: dynamic.path.clone().into() });
+    }
+    file.write(&dynamic.apply_to(&wanted).ok_or(ContainerError::BadEscape)?, &wanted)
+}
+
+/// Returns the contents of `zoo.cfg` for the variables.
+fn config_text(
+    config: &Path,
+    variables: &ContainerEnv,
+    layout: &ContainerLayout,
+) -> Result<String, ContainerError> {
+    let settings = zoo_cfg(variables, layout.image)?;
+    let mut text = format!("dataDir={}\n", layout.data.display());
+    if let Some(logs) = &layout.data_log {
+        text.push_str(&format!("dataLogDir={}\n", logs.display()));
+    }
+    if jaas(variables)?.is_some() {
+        text.push_str(&format!("{JAAS_PROPERTY}={}\n", config.with_file_name(JAAS_FILE).display()));
+    }
+    Ok(text + &settings)
+}
+
+/// The file to which a server with `reconfigEnabled` has moved the members.
+struct DynamicConfig {
+    path: String,
+    ensemble: Ensemble,
+    own_id: u64,
+}
+
+impl DynamicConfig {
+    fn of(keys: &BTreeMap<String, String>) -> Option<DynamicConfig> {
+        let path = keys.get("dynamicConfigFile")?.clone();
+        let ensemble = Ensemble::parse(&fs::read_to_string(&path).ok()?, true).ok()?;
+        let own_id = read_id(&Path::new(keys.get("dataDir")?).join("myid"))?;
+        Some(DynamicConfig { path, ensemble, own_id })
+    }
+
+    /// Rewrites the contents of `zoo.cfg` as the server does.
+    fn apply_to(&self, text: &str) -> Option<Vec<u8>> {
+        static_text(text.as_bytes(), &self.path, self.ensemble.members.get(&self.own_id)).ok()
+    }
+}
+
+/// Writes or removes the JAAS file according to the variables, unless it is the operator's.
+fn update_users(config: &Path, variables: &ContainerEnv, volumes: &Volumes) -> Result<(), ContainerError> {
+    let path = config_directory(variables)?.join(JAAS_FILE);
+    let file = GeneratedFile::at(&path);
+    let wanted = jaas(variables);
+    let users = wanted.as_ref().ok().and_then(Option::as_deref);
+    match file.origin(volumes, users, |_| None) {
+        Origin::Missing if read_keys(config).get(JAAS_PROPERTY).map(Path::new) != Some(path.as_path()) => {
+            return Ok(());
+        }
+        Origin::Missing if users.is_none() => return Ok(()),
+        Origin::Operator => {
+            if users.is_some_and(|users| fs::read_to_string(&path).is_ok_and(|existing| existing != users)) {
+                variables.warn(ContainerWarning::UsersNotApplied { jaas: path.clone() });
+            }
+            return Ok(());
+        }
+        Origin::Missing | Origin::Generated | Origin::Reconfigured => {}
+    }
+    match wanted? {
+        Some(users) => file.write(users.as_bytes(), &users),
+        // The server would not start without a file that the operator's own settings name.
+        None if names_jaas_file(config, variables) => file.write(b"", ""),
+        None => file.remove(),
+    }
+}
+
+/// Warns about variables that have no effect because `config` is the operator's.
+fn warn_of_ignored_variables(config: &Path, variables: &ContainerEnv, image: ImageFlavor) {
+    // The variables are not used, so an invalid one must not prevent the server from
     // starting.
     let keys_of = |variables| zoo_cfg(variables, image).map(|text| parse_keys(text.as_bytes()));
     // Generate the keys once more without any variables, to distinguish values that the operator set from
@@ -147,15 +228,6 @@ fn warn_of_ignored_variables(config: &Path, directory: &Path, variables: &Contai
         if !keys.is_empty() {
             variables.warn(ContainerWarning::KeysNotApplied { config: config.to_owned(), keys });
         }
-    }
-    if let Ok(Some(users)) = jaas(variables) {
-        warn_of_ignored_users(&directory.join(JAAS_FILE), &users, variables);
-    }
-}
-
-fn warn_of_ignored_users(path: &Path, users: &str, variables: &ContainerEnv) {
-    if fs::read_to_string(path).is_ok_and(|existing| existing != users) {
-        variables.warn(ContainerWarning::UsersNotApplied { jaas: path.to_owned() });
     }
 }
 
@@ -182,13 +254,16 @@ fn prepare_id(path: &Path, members: &MemberHosts, variables: &ContainerEnv) -> R
     if !path.exists() {
         return create_file(path, &format!("{}\n", members.own_id_or_default(variables)?));
     }
-    let existing = fs::read(path).ok().and_then(|bytes| parse_myid(&bytes).ok());
-    if let (Some(existing), Ok(Some(expected))) = (existing, members.own_id(variables))
+    if let (Some(existing), Ok(Some(expected))) = (read_id(path), members.own_id(variables))
         && existing != expected
     {
         variables.warn(ContainerWarning::OtherServerId { path: path.to_owned(), expected });
     }
     Ok(())
+}
+
+fn read_id(path: &Path) -> Option<u64> {
+    parse_myid(&fs::read(path).ok()?).ok()
 }
 
 /// Reads a properties file. A file that is missing or invalid yields an empty map.

@@ -7,11 +7,14 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
+use super::environment::root_users;
 use super::layout::Volumes;
 use super::report::{ContainerError, ContainerWarning};
 use super::setup::{JAAS_FILE, implicit_jaas_file, prepare, read_keys};
 use super::variables::ContainerEnv;
 use super::{client_jaas_flag, config_file};
+use crate::config::dynamic::static_text;
+use crate::config::quorum::Ensemble;
 use crate::config::{LoadRequest, load};
 use crate::host::configuration::OnDisk;
 
@@ -50,6 +53,10 @@ impl Container {
     fn write(&self, name: &str, text: &str) {
         fs::create_dir_all(self.path(name).parent().unwrap()).unwrap();
         fs::write(self.path(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
     }
 
     fn start(&self, given: &[(&str, &str)]) -> Result<Vec<ContainerWarning>, ContainerError> {
@@ -302,7 +309,7 @@ fn users_come_from_variables_and_secret_files() {
         users: "ZOO_QUORUM_SERVER_USERS",
         switch: "ZOO_ENABLE_QUORUM_AUTH",
     };
-    assert_eq!(container.start(&given).unwrap(), [disabled, ContainerWarning::OpenRoot]);
+    assert_eq!(container.start(&given).unwrap(), [disabled]);
     container.assert_loads();
     let conf = container.path("conf");
     let jaas = fs::read_to_string(conf.join(JAAS_FILE)).unwrap();
@@ -317,10 +324,114 @@ fn users_come_from_variables_and_secret_files() {
     assert_eq!(both.into_warnings().len(), 1);
 }
 
+fn with_password(password: &str) -> [(&str, &str); 3] {
+    [("ZOO_ENABLE_AUTH", "yes"), ("ZOO_SERVER_USERS", "bob"), ("ZOO_SERVER_PASSWORDS", password)]
+}
+
 #[test]
-fn existing_files_are_kept_and_contradicting_variables_are_reported() {
+fn generated_files_follow_the_variables_but_myid_does_not() {
+    let container = started(&[], &with_password("first"));
+    let grown = [&with_password("second")[..], &[("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "2")]].concat();
+    let other_id = ContainerWarning::OtherServerId { path: container.path("data/myid"), expected: 2 };
+    assert_eq!(container.start(&grown).unwrap(), [other_id]);
+    assert!(
+        container.keys().contains_key("server.3") && container.read("conf/zoo_jaas.conf").contains("second")
+    );
+    assert!(container.start(&[("ZOO_ENABLE_AUTH", "yse")]).is_err());
+    assert_eq!(container.start(&[]).unwrap(), []);
+    assert!(!container.path("conf/zoo_jaas.conf").exists());
+    container.assert_loads();
+}
+
+#[test]
+fn each_file_is_kept_or_written_on_its_own() {
+    let container = started(&[], &with_password("first"));
+    container.write("conf/zoo.cfg", &(container.read("conf/zoo.cfg") + "# edited\n"));
+    assert_eq!(container.start(&with_password("second")).unwrap(), []);
+    assert!(container.read("conf/zoo_jaas.conf").contains("second"));
+    container.start(&[]).unwrap();
+    assert_eq!(container.read("conf/zoo_jaas.conf"), "", "the edited zoo.cfg still names the file");
+    container.assert_loads();
+
+    container.write("conf/zoo_jaas.conf", "// edited\n");
+    let kept = ContainerWarning::UsersNotApplied { jaas: container.path("conf/zoo_jaas.conf") };
+    assert_eq!(container.start(&with_password("third")).unwrap(), [kept]);
+    assert_eq!(container.read("conf/zoo_jaas.conf"), "// edited\n");
+}
+
+#[test]
+fn a_mounted_copy_of_a_generated_file_is_kept() {
+    let mut container = started(&[], &[("ZOO_TICK_TIME", "9")]);
+    container.mount_table =
+        format!("9 1 0:1 /v {} rw - ext4 /dev/a rw", container.path("conf/zoo.cfg").display());
+    assert_eq!(container.start(&[]).unwrap(), []);
+    assert_eq!(container.keys()["tickTime"], "9");
+}
+
+#[test]
+fn files_of_an_earlier_release_follow_the_variables_once_they_have_matched() {
+    let container = started(&[], &with_password("first"));
+    for copy in ["conf/.zoo.cfg.generated", "conf/.zoo_jaas.conf.generated"] {
+        fs::remove_file(container.path(copy)).unwrap();
+    }
+    let changed = [&with_password("second")[..], &[("ZOO_TICK_TIME", "9")]].concat();
+    assert_eq!(container.start(&changed).unwrap().len(), 2, "nothing shows that the files are unedited");
+    assert_eq!(container.keys()["tickTime"], "2000");
+    assert_eq!(container.start(&with_password("first")).unwrap(), []);
+    assert_eq!(container.start(&changed).unwrap(), []);
+    assert!(container.keys()["tickTime"] == "9" && container.read("conf/zoo_jaas.conf").contains("second"));
+}
+
+#[test]
+fn a_reconfigured_file_keeps_its_members_and_follows_the_other_variables() {
+    let given = [("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "1"), ("ZOO_RECONFIG_ENABLED", "yes")];
+    let container = started(&[], &given);
+    let members =
+        "server.1=a:2888:3888:participant;0.0.0.0:2181\nserver.4=d:2888:3888:participant;0.0.0.0:2181";
+    container.write("conf/zoo.cfg.dynamic.100000005", members);
+    let dynamic = container.path("conf/zoo.cfg.dynamic.100000005");
+    let ensemble = Ensemble::parse(members, false).unwrap();
+    let generated = container.read("conf/zoo.cfg");
+    let rewritten = static_text(generated.as_bytes(), dynamic.to_str().unwrap(), ensemble.members.get(&1));
+    fs::write(container.path("conf/zoo.cfg"), rewritten.unwrap()).unwrap();
+    for tick in ["3000", "4000"] {
+        let warnings = container.start(&[&given[..], &[("ZOO_TICK_TIME", tick)]].concat()).unwrap();
+        assert_eq!(warnings, [ContainerWarning::MembersNotApplied { dynamic: dynamic.clone() }]);
+        let keys = container.keys();
+        assert_eq!((keys["tickTime"].as_str(), Path::new(&keys["dynamicConfigFile"])), (tick, &*dynamic));
+        assert!(!keys.contains_key("server.2"));
+    }
+}
+
+#[test]
+fn the_directories_change_only_after_the_files_have_moved() {
+    let container = started(&[], &[]);
+    container.write("data/version-2/snapshot.0", "");
+    container.write("datalog/version-2/log.1", "");
+    let logs = container.path("logs");
+    let given = [("ZOO_DATA_LOG_DIR", logs.to_str().unwrap())];
+    assert_eq!(
+        container.start(&given).unwrap(),
+        [ContainerWarning::DataNotMoved { data: container.path("data") }]
+    );
+    assert_eq!(container.directories(), ["data", "datalog"]);
+    fs::rename(container.path("datalog"), &logs).unwrap();
+    assert_eq!(container.start(&given).unwrap(), []);
+    assert_eq!(container.directories(), ["data", "logs"]);
+}
+
+#[test]
+fn a_new_tree_is_restricted_only_if_authentication_is_enabled() {
+    let users = ("ZOO_SERVER_USERS", "\"kafka, bob;kafka\"");
+    assert_eq!(root_users(&variables(&[users, ("ZOO_ENABLE_AUTH", "yes")])), ["bob", "kafka"]);
+    assert!(root_users(&variables(&[users])).is_empty());
+}
+
+#[test]
+fn edited_files_are_kept_and_contradicting_variables_are_reported() {
     let first = [("ZOO_SERVERS", THREE), ("ZOO_MY_ID", "1")];
     let container = started(&[], &first);
+    container.write("conf/zoo.cfg", &(container.read("conf/zoo.cfg") + "snapCount=5000\n"));
     let before = container.keys();
     assert_eq!(container.start(&first).unwrap(), []);
     assert_eq!(container.start(&[("ZOO_ENABLE_AUTH", "unused")]).unwrap(), []);

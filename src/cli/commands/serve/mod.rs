@@ -76,6 +76,8 @@ pub(crate) struct ContainerOverrides {
     pub environment: BTreeMap<String, String>,
     /// Warnings that arose before logging was set up.
     pub warnings: Vec<String>,
+    /// The SASL users to whom a new tree is restricted.
+    pub root_users: Vec<String>,
 }
 
 /// The default maximum size of a log file in MiB, and the default number of rotated files to keep.
@@ -112,7 +114,11 @@ impl ServeArgs {
     fn load(&self, additions: &ContainerOverrides) -> LoadedConfig {
         let mut request = self.config.request();
         request.environment.extend(additions.environment.clone());
-        load(&request, &OnDisk)
+        let mut loaded = load(&request, &OnDisk);
+        if let Some(settings) = &mut loaded.settings {
+            settings.tree.root_users.clone_from(&additions.root_users);
+        }
+        loaded
     }
 
     /// Reloads the configuration and applies the new log level.

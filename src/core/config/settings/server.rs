@@ -368,11 +368,14 @@ pub struct TreeSettings {
     pub container_max_per_minute: u32,
     /// `znode.container.maxNeverUsedIntervalMs`, or `None` if unused containers are never deleted.
     pub container_max_never_used_interval_ms: Option<u64>,
+    /// The SASL users to whom a new tree is restricted. No key sets this, only the container's entry point.
+    pub root_users: Vec<String>,
 }
 
 impl TreeSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
         TreeSettings {
+            root_users: Vec::new(),
             digest_enabled: given.flag(keys::DIGEST_ENABLED),
             extended_types_enabled: given.flag(keys::EXTENDED_TYPES_ENABLED),
             emulate_353_ttl_nodes: given.flag(keys::EMULATE_353_TTL_NODES),

@@ -138,13 +138,33 @@ impl Admission<'_> {
         self.size_budget.reserve_operation(path, 0)?;
         let change = MemoryChange::Update { from: 0, to: self.store.tree.acl_growth(&acl) };
         let growth = self.check_growth(path, change, mark.is_some())?;
+        let node = node.into_owned();
+        self.outstanding.memory.request = growth;
+        Ok(self.note_acl((path, spot, node), acl, version, mark))
+    }
+
+    /// Admits the server's own first change of a znode's ACL. Returns `None` if the ACL has been set before.
+    pub(crate) fn set_first_acl(&mut self, path: &str, acl: &[Acl]) -> Option<SubTxn> {
+        let spot = self.outstanding.slot(path);
+        let node = self.outstanding.get(&self.store.tree, path, spot).ok()?.into_owned();
+        (node.stat.aversion == 0).then(|| self.note_acl((path, spot, node), acl.to_vec(), 1, None))
+    }
+
+    /// Records that `node` gets `acl` with this version.
+    fn note_acl(
+        &mut self,
+        node: (&str, ChangeSlot, NodeState),
+        acl: Vec<Acl>,
+        version: i32,
+        mark: Option<&mut Savepoint>,
+    ) -> SubTxn {
+        let (path, spot, node) = node;
         let stat = StatPersisted { aversion: version, ..node.stat };
         let before = node.digest;
-        let mut after = node.into_owned().with_stat(stat);
+        let mut after = node.with_stat(stat);
         after.acl = acl.as_slice().into();
         self.outstanding.put(self.zxid, path, spot, before, Some(after), mark);
-        self.outstanding.memory.request = growth;
-        Ok(SubTxn { kind: kind::SET_ACL, txn: Txn::SetAcl { path: path.to_owned(), acl, version } })
+        SubTxn { kind: kind::SET_ACL, txn: Txn::SetAcl { path: path.to_owned(), acl, version } }
     }
 
     /// Admits a `check`, which is valid only as a part of a multi. It records no change.

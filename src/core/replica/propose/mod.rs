@@ -15,6 +15,7 @@
 
 mod forwarded;
 mod inputs;
+mod new_tree;
 mod open;
 pub(crate) mod proposer;
 
