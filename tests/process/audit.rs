@@ -11,7 +11,7 @@ use oxkeeper_core::error::Code;
 use oxkeeper_core::proto::{OpCode, Request};
 
 use crate::audit_script::{self, delete, expect, login, plain, set};
-use crate::support::raw_client::Wire;
+use crate::support::raw_client::{Wire, create_record};
 use crate::support::server::{Server, Spec};
 use crate::support::{Kind, java, ox, process};
 use crate::{need, support};
@@ -246,19 +246,33 @@ fn an_audit_file_that_cannot_be_opened_refuses_the_start() {
 }
 
 #[test]
-fn the_hash_chain_continues_across_kill_9_and_restart() {
+fn a_kill_loses_no_record_of_an_acknowledged_write_and_is_reported() {
     let (home, path) = temp_audit_file("audit-kill");
     let data = home.path().join("data");
     let spec = with_file(&path, "java").data_dir(&data);
     for round in 0..4 {
         let mut server = ox::start(&spec).expect("a server");
         let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
-        for n in 0..20 {
-            expect(&mut wire, OpCode::Create, &plain(&format!("/{round}-{n}"), 0), Code::Ok);
+        let mut batch = Vec::new();
+        for n in 0..300 {
+            wire.put(&mut batch, OpCode::Create, |w| create_record(w, &format!("/{round}-{n}"), b"", 0));
         }
+        wire.send(&batch).expect("sent");
+        (0..300).for_each(|_| drop(wire.reply().expect("a reply")));
         server.kill();
+        let text = std::fs::read_to_string(&path).expect("a file");
+        assert_eq!(text.matches(&format!("znode=/{round}-")).count(), 300);
     }
     assert_chain_intact(&path);
+    // Each round has one transaction for its session, and no session has expired.
+    let gaps = verify(std::slice::from_ref(&path)).expect("read").gaps;
+    let ends: Vec<_> = gaps.iter().map(|gap| gap.zxids.up_to.map(|zxid| zxid.0)).collect();
+    assert_eq!(ends, [Some(301), Some(602), Some(903), None]);
+    assert!(
+        gaps.iter()
+            .zip(0..)
+            .all(|(gap, round)| (301 * round..=301 * (round + 1)).contains(&gap.zxids.after.0))
+    );
     let starts = std::fs::read_to_string(&path).expect("a file").matches("serverStart").count();
     assert_eq!(starts, 4);
 }

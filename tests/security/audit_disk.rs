@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use oxkeeper::audit::verify::verify;
 use rustix::process::Signal;
 
 use crate::need;
@@ -83,6 +84,39 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
     let records =
         std::fs::read_to_string(group.member(leader).data_dir().join("audit.log")).expect("the audit file");
     assert_eq!(records.lines().filter(|line| line.contains("znode=/flood")).count(), WRITES);
+}
+
+#[test]
+fn a_stall_delays_replies_once_and_a_kill_during_it_is_reported() {
+    const DURING_STALL: u32 = 200;
+    need!("a hanging audit disk", skip::root());
+    let dir = Dir::new("audit-stall");
+    let file = dir.path().join("audit.log");
+    let spec = Spec::new()
+        .data_dir(dir.path())
+        .cfg("forceSync=no")
+        .cfg("audit.enable=true")
+        .cfg(&format!("audit.file={}", file.display()));
+    let mut server = Server::start(Kind::Oxkeeper, &spec).expect("a server");
+    let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
+    let pid = server.process().pid();
+    let stall = need!("a hanging audit disk", stall_audit_thread(pid, server.home()));
+    let begun = Instant::now();
+    for n in 0..DURING_STALL {
+        assert_eq!(wire.create(&format!("/stalled{n}"), b"", 0).expect("a reply"), 0);
+    }
+    assert!(begun.elapsed() < Duration::from_millis(50) * DURING_STALL, "every reply was delayed");
+    server.process().signal(Signal::KILL);
+    drop(stall);
+    server.kill();
+    Server::start(Kind::Oxkeeper, &spec).expect("a server").stop();
+    let gaps = verify(&[file]).expect("read").gaps;
+    // The session has the zxid 1.
+    let [gap] = &gaps[..] else { panic!("{gaps:?}") };
+    assert!(
+        gap.zxids.after.0 <= 1 && gap.zxids.up_to.is_some_and(|last| last.0 == 1 + i64::from(DURING_STALL)),
+        "{gap}"
+    );
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(super) fn applied(
     }
     let origin = match source {
         TxnSource::Client(origin) => origin,
-        TxnSource::Own => return report_server_delete(shared, record, applied),
+        TxnSource::Own => return report_server_write(shared, record, applied),
         // Only the member that the client is connected to knows the user, so that member writes the record.
         TxnSource::Remote | TxnSource::Queued | TxnSource::SessionResume(..) | TxnSource::Barrier(_) => {
             return;
@@ -330,11 +330,13 @@ pub(super) fn ephemerals<'p>(
     gone.for_each(|path| report(path, Code::Ok));
 }
 
-/// Reports that the server itself deleted an empty container or an expired TTL znode.
-fn report_server_delete(shared: &Shared, record: &Record, applied: &TxnResult) {
-    if let Txn::Delete { path } = &record.txn {
-        let zxid = Some(record.header.zxid);
-        let decision = Decision::new(AuditSubject::default(), Operation::Delete, applied.code, 0).at(path);
-        shared.decided(None, &Decision { zxid, ..decision });
-    }
+/// Reports that the server itself deleted an empty container or an expired TTL znode, or restricted a new tree.
+fn report_server_write(shared: &Shared, record: &Record, applied: &TxnResult) {
+    let (operation, path, acl) = match &record.txn {
+        Txn::Delete { path } => (Operation::Delete, path, None),
+        Txn::SetAcl { path, acl, .. } => (Operation::SetAcl, path, Some(acl.as_slice())),
+        _ => return,
+    };
+    let decision = Decision::new(AuditSubject::default(), operation, applied.code, 0).at(path);
+    shared.decided(None, &Decision { zxid: Some(record.header.zxid), acl, acl_after: acl, ..decision });
 }

@@ -301,6 +301,13 @@ pub trait Observe: Send + Sync {
     /// be sent. The observer has to add the wall-clock time and the user names.
     fn decided(&self, _conn: Option<&Conn>, _decision: &Decision<'_>) {}
 
+    /// Reports that every decision about the transactions up to `zxid` has been passed to [`Observe::decided`].
+    fn decided_up_to(&self, _zxid: Zxid) {}
+
+    /// Reports that the replica begins to serve, with a history that ends at `zxid`. Whatever an earlier process of
+    /// this server has proposed or forwarded is in that history, or is lost.
+    fn serves_after(&self, _zxid: Zxid) {}
+
     /// Returns the server's load report in JSON if the client may read it, or `None` while it is being prepared.
     /// This is called with the store locked, so it must not block.
     fn load_report(&self, _conn: &Conn, _providers: &Providers) -> Result<Option<Arc<[u8]>>, Code> {

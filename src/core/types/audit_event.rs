@@ -93,6 +93,7 @@ operations! {
     AuditFile "audit_file" Ours("auditFile"), "A new audit file begins and links to the previous one.";
     AuditRepair "audit_repair" Ours("auditRepair"), "An audit file continues after a torn line.";
     AuditLost "audit_lost" Ours("auditLost"), "Audit records were lost.";
+    AuditGap "audit_gap" Ours("auditGap"), "A server did not close its audit file, so records may be missing.";
 }
 
 impl Operation {

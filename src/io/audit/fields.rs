@@ -8,6 +8,12 @@ use jiff::tz::Offset;
 
 use super::layout::{Layout, UTC_OFFSET};
 use crate::types::java::java_iso8601;
+use crate::types::Zxid;
+
+/// Parses the form that [`Zxid`] displays.
+pub(super) fn parse_zxid(text: &str) -> Option<Zxid> {
+    i64::from_str_radix(text.strip_prefix("0x")?, 16).ok().map(Zxid)
+}
 
 /// The length of a timestamp such as `2026-12-21 20:55:00,619`.
 const TIMESTAMP_LEN: usize = 23;

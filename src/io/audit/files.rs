@@ -78,6 +78,36 @@ pub struct AuditFiles {
     retention: Retention,
     /// The age that the newest deleted record had when a rotation removed it.
     deleted_age: Option<Duration>,
+    rotation_sync: RotationSync,
+}
+
+/// Which thread syncs the old file and the directory after a rotation.
+#[derive(Clone, Copy, Debug)]
+enum RotationSync {
+    /// The caller, so that [`AuditFiles::sync`] covers all records.
+    Inline,
+    /// A thread of its own. Syncing a whole file can take seconds, during which replies would wait for their records.
+    Background,
+}
+
+impl RotationSync {
+    fn sync(self, file: &File) -> io::Result<()> {
+        if let RotationSync::Background = self
+            && let Ok(file) = file.try_clone()
+        {
+            let sync = move || {
+                if let Err(e) = file.sync_all() {
+                    error!(
+                        "disk: cannot sync the audit files after a rotation: {e}; check the disk that holds audit.file"
+                    );
+                }
+            };
+            if std::thread::Builder::new().name("audit-sync".to_owned()).spawn(sync).is_ok() {
+                return Ok(());
+            }
+        }
+        file.sync_all()
+    }
 }
 
 /// What has to be written before the next record. It waits here while the disk is full.
@@ -114,16 +144,22 @@ impl AuditFiles {
     ///
     /// Fails if a file cannot be read, opened or created. The error message includes the path.
     pub fn open(config: FilesConfig) -> io::Result<AuditFiles> {
-        let mut files = AuditFiles::open_even_if_full(config)?;
+        let retention = Retention::Fair { usage: UsageByCause::default(), kept: None };
+        let mut files = AuditFiles::open_with(config, retention)?;
         if files.file.is_none() {
             files.prepare().map_err(|e| with_path(&files.config.path, e))?;
         }
         Ok(files)
     }
 
-    /// Like [`AuditFiles::open`], but on a full disk it leaves creating the file to [`AuditFiles::append`].
-    pub(super) fn open_even_if_full(config: FilesConfig) -> io::Result<AuditFiles> {
-        AuditFiles::open_with(config, Retention::Fair { usage: UsageByCause::default(), kept: None })
+    /// Like [`AuditFiles::open`], for a server that serves without its audit files if it has to. On a full disk,
+    /// creating the file is left to the first record, and a rotation does not wait for its syncs.
+    pub(super) fn open_optional(config: FilesConfig) -> io::Result<AuditFiles> {
+        let retention = Retention::Fair { usage: UsageByCause::default(), kept: None };
+        Ok(AuditFiles {
+            rotation_sync: RotationSync::Background,
+            ..AuditFiles::open_with(config, retention)?
+        })
     }
 
     fn open_with(config: FilesConfig, retention: Retention) -> io::Result<AuditFiles> {
@@ -137,6 +173,7 @@ impl AuditFiles {
             unmarked: UnmarkedDamage::default(),
             retention,
             deleted_age: None,
+            rotation_sync: RotationSync::Inline,
         };
         files
             .resume()
@@ -163,6 +200,14 @@ impl AuditFiles {
     /// Fails on an I/O error. The records that remain in the queue were not written, so the caller can retry
     /// with them.
     pub(crate) fn append(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
+        self.check_removal();
+        let written = self.write_records(records);
+        self.update_head_file();
+        written
+    }
+
+    /// The part of [`AuditFiles::append`] that every batch needs. It normally takes one system call.
+    pub(super) fn write_records(&mut self, records: &mut VecDeque<String>) -> io::Result<()> {
         self.prepare()?;
         while !records.is_empty() {
             // Collect as many records as fit into the current file and into one write.
@@ -209,8 +254,8 @@ impl AuditFiles {
         self.update_head_file();
     }
 
-    /// Makes sure that there is a current file, and that it is ready for the next record.
-    fn prepare(&mut self) -> io::Result<()> {
+    /// Gives up the current file if it has been removed, so that the next record starts a new one.
+    fn check_removal(&mut self) {
         if self.is_file_removed() {
             warn!(
                 file = %self.config.path.display(),
@@ -224,6 +269,10 @@ impl AuditFiles {
                 self.unmarked.missing_records = Some((1, to));
             }
         }
+    }
+
+    /// Makes sure that there is a current file, and that it is ready for the next record.
+    fn prepare(&mut self) -> io::Result<()> {
         if self.file.is_none() {
             self.start_new_file()?;
         }
@@ -262,7 +311,6 @@ impl AuditFiles {
         }
         self.size += bytes.len() as u64;
         self.last = last;
-        self.update_head_file();
         Ok(())
     }
 
@@ -271,7 +319,7 @@ impl AuditFiles {
     ///
     /// The link's number also counts the losses that have no `auditLost` record yet. Overwriting needs no space, so
     /// they show as records missing from the end even if the server stops while the disk is full.
-    fn update_head_file(&self) {
+    pub(super) fn update_head_file(&self) {
         let Some(head) = &self.head else { return };
         let missing = self.unmarked.missing_records.map_or(0, |(from, to)| to - from + 1);
         let number = self.last.number.saturating_add(missing).saturating_add(self.unmarked.lost_records);
@@ -292,7 +340,9 @@ impl AuditFiles {
         let mut out = Vec::new();
         let mut last = self.last;
         append(&mut out, self.config.layout, &self.config.layout.line(&decision), &mut last);
-        self.write(&out, last)
+        self.write(&out, last)?;
+        self.update_head_file();
+        Ok(())
     }
 
     /// Finds the end of the chain in the existing files, and any damage there. Writes nothing.
@@ -388,7 +438,7 @@ impl AuditFiles {
 
     fn rotate(&mut self) -> io::Result<()> {
         // `sync` only covers the current file, so this is the last chance to make the old file durable.
-        self.sync()?;
+        self.file.iter().try_for_each(|file| self.rotation_sync.sync(file))?;
         self.file = None;
         self.start_new_file()?;
         info!(file = %self.config.path.display(), "rotated the audit log; the new file continues from the chain value {}", self.last);
@@ -419,7 +469,7 @@ impl AuditFiles {
         let file = options().create_new(true).open(&path)?;
         // Sync the directory, so that the renames and the new file survive a power failure.
         if let Some(folder) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
-            File::open(folder)?.sync_all()?;
+            self.rotation_sync.sync(&File::open(folder)?)?;
         }
         self.size = 0;
         self.file = Some(file);
@@ -571,7 +621,7 @@ fn read_up_to(path: &Path, at: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
 }
 
 /// Opens a file for reading and writing without truncating it, and creates it if it does not exist.
-fn open_or_create(path: &Path) -> io::Result<File> {
+pub(super) fn open_or_create(path: &Path) -> io::Result<File> {
     options().create(true).truncate(false).open(path)
 }
 

@@ -6,8 +6,10 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`trail`] | accepts decisions in a running server, and owns the writer thread |
-//! | [`queue`] | passes records to the writer thread |
+//! | [`trail`] | accepts decisions in a running server |
+//! | [`queue`] | passes records to the writer thread, and notices when that thread stalls |
+//! | `writer` | the writer thread |
+//! | `progress` | remembers up to which zxid the files are complete |
 //! | [`layout`], `json`, `values` | format a record as one line |
 //! | [`shorten`] | limits the length of the text that a client can put into a record |
 //! | `fields` | parses the fields of a record |
@@ -30,6 +32,7 @@ pub mod files;
 mod json;
 pub mod layout;
 mod opened;
+mod progress;
 pub(crate) mod queue;
 pub mod records;
 mod retention;
@@ -39,6 +42,8 @@ pub(crate) mod throttle;
 pub(crate) mod trail;
 mod values;
 pub mod verify;
+mod writer;
 
 pub use layout::Layout;
-pub(crate) use trail::{Trail, TrailListener};
+pub(crate) use trail::Trail;
+pub(crate) use writer::TrailListener;

@@ -1,7 +1,7 @@
 //! The bounded queue between the threads that produce audit records and the thread that writes them.
 //!
-//! Each accepted record gets a sequence number, starting at 1. With `audit.required`, the writer uses these
-//! numbers to report which records are durable. They are independent of the record numbers in the hash chain.
+//! Each accepted record gets a sequence number, starting at 1. The writer uses these
+//! numbers to report which records are written. They are independent of the record numbers in the hash chain.
 //!
 //! # Invariants
 //!
@@ -14,10 +14,16 @@
 //! * Records leave the queue in the order in which they were added.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use crate::types::Zxid;
+
+/// How long a record may stay unwritten before the disk counts as stalled. It leaves time to send the replies that
+/// have waited within 100 ms.
+pub(super) const STALL: Duration = Duration::from_millis(90);
 
 /// Bytes of queued audit records at which writes wait, unless `audit.whenFull` is `drop`. This is about 20,000
 /// records.
@@ -69,6 +75,14 @@ struct AuditQueueState {
     /// Whether the audit file is currently unwritable.
     unwritable: bool,
     closed: bool,
+    /// When the first of `records` was added.
+    queued_since: Option<Instant>,
+    /// When the first record was added of the batch that the writer is working on.
+    taken_since: Option<Instant>,
+    /// Whether the writer is to take the next batch without collecting further records.
+    is_urgent: bool,
+    /// See [`RecordBatch::complete_up_to`].
+    complete_up_to: Option<Zxid>,
 }
 
 /// A queue of formatted records, with many producers and one consumer.
@@ -76,6 +90,12 @@ pub(crate) struct AuditQueue {
     state: Mutex<AuditQueueState>,
     /// Wakes the writer when a record is added or the queue is closed.
     filled: Condvar,
+    /// Wakes the writer while it is collecting records.
+    urgent: Condvar,
+    /// Wakes the thread in [`AuditQueue::wait_for_stall`] when there is a record to watch again.
+    watched: Condvar,
+    /// Changed only with `state` locked.
+    is_stalled: AtomicBool,
     /// Wakes blocked producers when there is space, or when they must stop waiting for it.
     emptied: Condvar,
     when_full: WhenFull,
@@ -94,6 +114,8 @@ pub(crate) struct RecordBatch {
     pub lost: u64,
     /// Whether the queue is closed, which makes this the last batch.
     pub closed: bool,
+    /// No later batch has a record of a transaction up to this zxid. `None` until the server serves.
+    pub complete_up_to: Option<Zxid>,
 }
 
 impl AuditQueue {
@@ -102,6 +124,9 @@ impl AuditQueue {
         AuditQueue {
             state: Mutex::default(),
             filled: Condvar::new(),
+            urgent: Condvar::new(),
+            watched: Condvar::new(),
+            is_stalled: AtomicBool::new(false),
             emptied: Condvar::new(),
             when_full,
             backlog_bytes: AtomicUsize::new(0),
@@ -170,21 +195,89 @@ impl AuditQueue {
         self.publish_backlog(&state);
         state.records.push_back(record);
         state.last_sequence += 1;
-        self.filled.notify_one();
+        if state.queued_since.is_none() {
+            state.queued_since = Some(Instant::now());
+            self.filled.notify_one();
+            self.watched.notify_one();
+        }
         Some(state.last_sequence)
     }
 
-    /// Removes and returns all queued records. Blocks until there is a record, a loss to report, or the queue
-    /// is closed. If that happens before `earliest`, it collects further records until then.
-    pub(crate) fn take(&self, earliest: Instant) -> RecordBatch {
+    /// Makes the writer take the queued records now, because a reply is waiting for one of them.
+    pub(crate) fn hurry(&self) {
         let mut state = self.state.lock();
-        while state.records.is_empty() && state.lost == 0 && !state.closed {
-            self.filled.wait(&mut state);
+        if !state.records.is_empty() {
+            state.is_urgent = true;
+            self.urgent.notify_one();
         }
-        // Producers do not have to wake a thread that sleeps here, because it is not waiting for `filled`.
-        MutexGuard::unlocked(&mut state, || {
-            std::thread::sleep(earliest.saturating_duration_since(Instant::now()))
-        });
+    }
+
+    /// Begins to track [`RecordBatch::complete_up_to`], and passes its first value to the writer at once.
+    pub(crate) fn begin_progress(&self, zxid: Zxid) {
+        let mut state = self.state.lock();
+        state.complete_up_to = Some(zxid);
+        state.is_urgent = true;
+        self.urgent.notify_one();
+        self.filled.notify_one();
+    }
+
+    /// Notes that all records of the transactions up to `zxid` have been added.
+    pub(crate) fn set_progress(&self, zxid: Zxid) {
+        if let Some(complete) = &mut self.state.lock().complete_up_to {
+            *complete = zxid;
+        }
+    }
+
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.state.lock().last_sequence
+    }
+
+    /// Returns whether a record has stayed unwritten for [`STALL`], and the writer has not caught up since.
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::Acquire)
+    }
+
+    /// Blocks until the disk stalls, and returns the sequence number of the last record before that. Returns `None`
+    /// once the queue is closed.
+    pub(crate) fn wait_for_stall(&self) -> Option<u64> {
+        let mut state = self.state.lock();
+        while !state.closed {
+            let oldest = state.taken_since.or(state.queued_since).filter(|_| !self.is_stalled());
+            match oldest.map(|since| STALL.saturating_sub(since.elapsed())) {
+                None => self.watched.wait(&mut state),
+                Some(Duration::ZERO) => {
+                    self.is_stalled.store(true, Ordering::Release);
+                    return Some(state.last_sequence);
+                }
+                // Sleeping instead of waiting for `watched` keeps a busy server from waking this thread for each batch.
+                Some(rest) => MutexGuard::unlocked(&mut state, || std::thread::sleep(rest)),
+            }
+        }
+        None
+    }
+
+    /// Notes that the writer has finished its batch. That ends a stall, unless the next batch is late already.
+    pub(crate) fn finish_batch(&self) {
+        let mut state = self.state.lock();
+        state.taken_since = None;
+        if self.is_stalled() && state.queued_since.is_none_or(|since| since.elapsed() < STALL / 2) {
+            self.is_stalled.store(false, Ordering::Release);
+            self.watched.notify_one();
+        }
+    }
+
+    /// Removes and returns all queued records. Unless they are urgent, it collects them until `earliest`. It then
+    /// waits for a record, a loss to report or the close of the queue, but only until `latest`.
+    pub(crate) fn take(&self, earliest: Instant, latest: Instant) -> RecordBatch {
+        let mut state = self.state.lock();
+        let may_wait = |state: &AuditQueueState| !state.is_urgent && !state.closed;
+        // Producers do not have to wake a thread that waits here, because it is not waiting for `filled`.
+        self.urgent.wait_while_until(&mut state, |state| may_wait(state), earliest);
+        let is_idle =
+            |state: &mut AuditQueueState| may_wait(state) && state.records.is_empty() && state.lost == 0;
+        self.filled.wait_while_until(&mut state, is_idle, latest);
+        state.is_urgent = false;
+        state.taken_since = state.queued_since.take();
         state.bytes = 0;
         self.publish_backlog(&state);
         self.emptied.notify_all();
@@ -193,6 +286,7 @@ impl AuditQueue {
             last_sequence: state.last_sequence,
             lost: std::mem::take(&mut state.lost),
             closed: state.closed,
+            complete_up_to: state.complete_up_to,
         }
     }
 
@@ -212,10 +306,12 @@ impl AuditQueue {
         state.closed = true;
         self.publish_backlog(&state);
         self.filled.notify_all();
+        self.urgent.notify_all();
+        self.watched.notify_all();
         self.emptied.notify_all();
     }
 
-    /// Sleeps for at most `patience`, and returns whether the queue is closed. Adding a record or closing the
+    /// Sleeps for at most `patience`, and returns whether the queue is closed. Adding a first record or closing the
     /// queue ends the sleep early.
     pub(crate) fn pause(&self, patience: Duration) -> bool {
         let mut state = self.state.lock();
@@ -231,6 +327,10 @@ mod tests {
     use super::*;
     use std::sync::Arc;
 
+    fn take(queue: &AuditQueue) -> RecordBatch {
+        queue.take(Instant::now(), Instant::now() + Duration::from_secs(60))
+    }
+
     fn fill(queue: &AuditQueue) {
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE)), Some(1));
     }
@@ -240,12 +340,12 @@ mod tests {
         let queue = AuditQueue::new(WhenFull::Block);
         assert_eq!(queue.push("a".into()), Some(1));
         assert_eq!(queue.push("b".into()), Some(2));
-        let batch = queue.take(Instant::now());
+        let batch = take(&queue);
         assert_eq!((batch.records.len(), batch.last_sequence, batch.lost), (2, 2, 0));
         queue.push("c".into());
         queue.close();
         assert_eq!(queue.push("d".into()), None);
-        let batch = queue.take(Instant::now());
+        let batch = take(&queue);
         assert_eq!(
             (batch.records.into_iter().collect::<Vec<_>>(), batch.last_sequence),
             (vec!["c".to_owned()], 3)
@@ -258,8 +358,37 @@ mod tests {
         let queue = AuditQueue::new(WhenFull::Block);
         let earliest = Instant::now() + Duration::from_millis(5);
         queue.push("a".into());
-        assert_eq!(queue.take(earliest).records, ["a"]);
+        assert_eq!(queue.take(earliest, earliest).records, ["a"]);
         assert!(Instant::now() >= earliest);
+    }
+
+    #[test]
+    fn an_awaited_record_is_taken_at_once() {
+        let queue = AuditQueue::new(WhenFull::Block);
+        let later = Instant::now() + Duration::from_secs(60);
+        queue.push("a".into());
+        queue.hurry();
+        assert_eq!(queue.take(later, later).records, ["a"]);
+        assert!(Instant::now() < later);
+    }
+
+    #[test]
+    fn a_stall_lasts_until_the_writer_has_caught_up() {
+        let queue = AuditQueue::new(WhenFull::Block);
+        let begun = Instant::now();
+        queue.push("a".into());
+        take(&queue);
+        queue.push("b".into());
+        assert_eq!(queue.wait_for_stall(), Some(2));
+        assert!(begun.elapsed() >= STALL);
+        std::thread::sleep(STALL / 2);
+        queue.finish_batch();
+        assert!(queue.is_stalled(), "the second record is late too");
+        take(&queue);
+        queue.finish_batch();
+        assert!(!queue.is_stalled());
+        queue.close();
+        assert_eq!(queue.wait_for_stall(), None);
     }
 
     #[test]
@@ -267,7 +396,7 @@ mod tests {
         let queue = AuditQueue::new(WhenFull::Drop);
         fill(&queue);
         queue.push(String::with_capacity(512) + "y");
-        assert_eq!(queue.take(Instant::now()).records[1].capacity(), 1);
+        assert_eq!(take(&queue).records[1].capacity(), 1);
     }
 
     #[test]
@@ -278,9 +407,9 @@ mod tests {
         assert_eq!(queue.backlog(), AuditBacklog::Normal);
         assert_eq!(queue.push("y".into()), None);
         assert_eq!(queue.push("y".into()), None);
-        assert_eq!(queue.take(Instant::now()).lost, 2);
+        assert_eq!(take(&queue).lost, 2);
         assert_eq!(queue.push("y".into()), Some(3));
-        assert_eq!(queue.take(Instant::now()).lost, 0);
+        assert_eq!(take(&queue).lost, 0);
     }
 
     #[test]
@@ -291,7 +420,7 @@ mod tests {
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_OVERFULL)), Some(2));
         assert_eq!(queue.backlog(), AuditBacklog::Overfull);
         assert!(!queue.wait_until_drained(Duration::ZERO));
-        assert_eq!(queue.take(Instant::now()).lost, 0);
+        assert_eq!(take(&queue).lost, 0);
         assert!(queue.wait_until_drained(Duration::ZERO));
     }
 
@@ -301,10 +430,10 @@ mod tests {
         queue.push("x".repeat(AUDIT_QUEUE_HARD));
         let other = Arc::clone(&queue);
         let waiting = std::thread::spawn(move || other.push("y".into()));
-        let first = queue.take(Instant::now());
+        let first = take(&queue);
         assert!(first.last_sequence >= 1);
         assert_eq!(waiting.join().expect("no panic"), Some(2));
-        queue.take(Instant::now());
+        take(&queue);
         queue.set_unwritable(true);
         assert_eq!(queue.push("x".repeat(AUDIT_QUEUE_HARD)), Some(3));
         assert_eq!(queue.push("y".into()), None);

@@ -15,8 +15,9 @@ use std::io::{self, BufRead, Read as _};
 use sha2::{Digest as _, Sha256};
 
 use super::chain::{ChainLink, ChainedLine};
-use super::fields::RecordFields;
+use super::fields::{RecordFields, parse_zxid};
 use crate::limits::AUDIT_LINE;
+use crate::types::Zxid;
 use crate::types::audit_event::Operation;
 
 /// Maximum number of problems reported for one audit file. Listing more would not help the operator.
@@ -82,6 +83,45 @@ impl Period {
     }
 }
 
+/// The transactions whose records a server may not have written, because it ended without closing its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ZxidGap {
+    /// The last transaction that is known to have its records.
+    pub after: Zxid,
+    /// The end of the history when the next server began to serve. `None` if none has yet.
+    pub up_to: Option<Zxid>,
+}
+
+impl ZxidGap {
+    pub fn is_empty(&self) -> bool {
+        self.up_to == Some(self.after)
+    }
+
+    fn of_record(line: &ChainedLine<'_>) -> Option<ZxidGap> {
+        let zxid = |key| line.value(key).and_then(parse_zxid);
+        if !is_operation(line, Operation::AuditGap) {
+            return None;
+        }
+        Some(ZxidGap { after: zxid("after_zxid")?, up_to: zxid("last_zxid") })
+    }
+}
+
+impl fmt::Display for ZxidGap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let after = self.after;
+        match self.up_to {
+            _ if self.is_empty() => {
+                write!(f, "no transaction followed {after}, the last one that was recorded")
+            }
+            Some(last) if last > after => {
+                write!(f, "records of the zxids {} to {last} may be missing", Zxid(after.0 + 1))
+            }
+            // If the history is shorter now, a restore has removed the evidence.
+            _ => write!(f, "records of the zxids after {after} may be missing"),
+        }
+    }
+}
+
 /// The result of scanning one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Scan {
@@ -108,6 +148,8 @@ pub(crate) struct Scan {
     pub marked: Vec<u64>,
     /// The `auditLost` records, each with its line number and the number of records that it reports.
     pub losses: Vec<(u64, u64)>,
+    /// The `auditGap` records, each with its line number.
+    pub gaps: Vec<(u64, ZxidGap)>,
     /// The problems found, each with its line number (starting at 1). At most [`AUDIT_PROBLEMS`] are kept.
     pub problems: Vec<(u64, ChainProblem)>,
 }
@@ -169,6 +211,7 @@ impl ChainScanner {
                 self.resolve_unparsed_lines(&line);
                 self.check_record(number, &line);
                 self.scan.losses.extend(lost_records(&line).map(|count| (number, count)));
+                self.scan.gaps.extend(ZxidGap::of_record(&line).map(|gap| (number, gap)));
                 self.scan.records_end = self.scan.bytes;
             }
             // A repair record accounts for exactly one line, so two unparsed lines are enough to show that no
@@ -270,11 +313,15 @@ impl ChainScanner {
     }
 }
 
+fn is_operation(line: &ChainedLine<'_>, operation: Operation) -> bool {
+    let name = operation.record_name();
+    // The search is much faster than parsing the fields of every record.
+    line.record.contains(name) && line.value("operation") == Some(name)
+}
+
 /// Returns the number of records that `line` reports as lost, if it is an `auditLost` record.
 fn lost_records(line: &ChainedLine<'_>) -> Option<u64> {
-    let name = Operation::AuditLost.record_name();
-    // The search is much faster than parsing the fields of every record.
-    if !line.record.contains(name) || line.value("operation") != Some(name) {
+    if !is_operation(line, Operation::AuditLost) {
         return None;
     }
     let number = |key| line.value(key)?.parse::<u64>().ok();

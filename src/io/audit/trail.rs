@@ -1,13 +1,14 @@
-//! The audit log of a running server. It turns decisions into records, and owns the thread that writes them
+//! The audit log of a running server. It turns decisions into records, and owns the threads that write them
 //! to the audit files.
 //!
-//! What happens when the files cannot be written depends on `audit.required`:
+//! A reply waits for its record. The caller gets a sequence number for each record, and the listener learns up to which
+//! number the records are released. When that happens depends on `audit.required`:
 //!
-//! * Without it, the records are counted as lost, the files show the gap, and the server continues to serve requests.
-//! * With it, a reply must wait until its record is durable. The caller gets a sequence number for each
-//!   record, and the writer thread reports up to which number the records have been synced. If a write fails,
-//!   the writer tells the server to stop serving, keeps the records and retries until it succeeds. After a
-//!   failed sync, the server must be restarted.
+//! * Without it, a record is released once the kernel has it, so that it survives the end of the process. If the disk
+//!   stalls, a second thread releases all records, and no reply waits until the writer has caught up. If a write fails,
+//!   the records are counted as lost, the files show the gap, and the server continues to serve requests.
+//! * With it, a record is released once it is synced. If a write fails, the writer tells the server to stop serving,
+//!   keeps the records and retries until it succeeds. After a failed sync, the server must be restarted.
 //!
 //! # Invariants
 //!
@@ -15,46 +16,30 @@
 //! * Only the writer thread writes to the audit files. Other threads only add records to its queue.
 //! * The listener is notified once when the files become unwritable, and once when they are writable again.
 
-use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Once};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
 use super::files::{AuditFiles, CHAIN_FIELD_BYTES, FilesConfig};
 use super::layout::{Layout, is_error};
-use super::queue::{AuditBacklog, AuditQueue, RecordBatch, WhenFull};
+use super::progress::ProgressFile;
+use super::queue::{AuditBacklog, AuditQueue, WhenFull};
+use super::scan::ZxidGap;
 use super::shorten::bounded;
 use super::throttle::{AuditThrottle, payer};
+use super::writer::{AuditWriter, TrailListener, WriterParts};
 use crate::config::settings;
 use crate::disk::is_full;
 use crate::error::Code;
 use crate::metrics::Metrics;
 use crate::os::clock;
 use crate::os::log::AUDIT_TARGET;
+use crate::types::Zxid;
 use crate::types::audit_event::{AuditSubject, Decision, Operation};
-
-/// Interval between two attempts to write to an audit file after a failure, in milliseconds.
-const AUDIT_RETRY_MS: u64 = 500;
-
-/// Minimum time from one batch to the next, unless `audit.required` is set.
-///
-/// A writer that keeps up would otherwise be woken for each record, and would write it and the head file with two
-/// system calls. That costs several times as much as the record itself. A record that follows a pause is still
-/// written immediately.
-const BATCH_INTERVAL: Duration = Duration::from_millis(2);
-
-/// Receives progress reports from the writer thread. It is only called with `audit.required`.
-pub(crate) trait TrailListener: Send + Sync {
-    /// Reports that all records up to the sequence number `upto` are durable.
-    fn on_durable(&self, upto: u64);
-    /// Reports that the audit files have become writable (`true`) or unwritable (`false`). The server may
-    /// only serve clients while they are writable.
-    fn on_writable_changed(&self, may: bool);
-}
 
 /// The audit log of a running server.
 pub(crate) struct Trail {
@@ -73,6 +58,9 @@ struct WriterHandle {
     path: PathBuf,
     queue: Arc<AuditQueue>,
     required: bool,
+    /// The zxid after which records may be missing, if the previous server did not close the files.
+    gap_after: Option<Zxid>,
+    first_service: Once,
     /// A channel that carries no messages and is disconnected when the writer thread exits. Unlike a
     /// `JoinHandle`, it can be waited on with a timeout.
     thread_exited: Mutex<Receiver<()>>,
@@ -142,8 +130,7 @@ impl Trail {
 
     /// Records a decision if it is one that is audited.
     ///
-    /// With `audit.required`, returns the record's sequence number, and the caller must hold back the reply
-    /// until that record is durable. Otherwise returns `None`.
+    /// Returns the record's sequence number if the caller must hold back the reply until that record is released.
     pub(crate) fn record(&self, decision: &Decision<'_>) -> Option<u64> {
         if !decision.is_audited() {
             return None;
@@ -174,9 +161,50 @@ impl Trail {
             Some(_) => self.metrics.own.audit_records.inc(),
             None => self.metrics.own.audit_lost.inc(),
         }
-        // A dropped record never becomes durable. The sequence number `u64::MAX` is never reached, so the
-        // reply is never sent.
-        files.required.then(|| sequence.unwrap_or(u64::MAX))
+        if files.required {
+            // A dropped record never becomes durable. The sequence number `u64::MAX` is never reached, so the
+            // reply is never sent.
+            return Some(sequence.unwrap_or(u64::MAX));
+        }
+        sequence.filter(|_| !self.is_stalled())
+    }
+
+    /// See [`AuditQueue::hurry`].
+    pub(crate) fn hurry(&self) {
+        self.files.iter().for_each(|files| files.queue.hurry());
+    }
+
+    /// See [`AuditQueue::is_stalled`].
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.files.as_ref().is_some_and(|files| files.queue.is_stalled())
+    }
+
+    /// Returns the sequence number of the latest record.
+    pub(crate) fn last_sequence(&self) -> u64 {
+        self.files.as_ref().map_or(0, |files| files.queue.last_sequence())
+    }
+
+    /// Notes that all decisions about the transactions up to `zxid` have been recorded.
+    pub(crate) fn recorded_up_to(&self, zxid: Zxid) {
+        self.files.iter().for_each(|files| files.queue.set_progress(zxid));
+    }
+
+    /// Notes that the server serves, with a history that ends at `last`. The first call records the gap that the
+    /// previous server may have left, because only now is its end known.
+    pub(crate) fn serves_after(&self, last: Zxid) {
+        let Some(files) = &self.files else { return };
+        files.first_service.call_once(|| {
+            if let Some(after) = files.gap_after {
+                let gap = ZxidGap { after, up_to: Some(last) };
+                warn!(file = %files.path.display(), "the previous server did not close the audit log; {gap}");
+                let extra = [("after_zxid", after.to_string()), ("last_zxid", last.to_string())];
+                let extra = extra.each_ref().map(|(key, zxid)| (*key, zxid.as_str()));
+                let record =
+                    Decision::new(AuditSubject::default(), Operation::AuditGap, Code::Ok, clock::wall_ms());
+                self.record(&Decision { extra: &extra, ..record });
+            }
+            files.queue.begin_progress(last);
+        });
     }
 
     /// Records an action of the server itself. `decided` can add details to the decision before it is
@@ -203,7 +231,7 @@ impl Trail {
 }
 
 impl WriterHandle {
-    /// Opens the audit files and starts the writer thread.
+    /// Opens the audit files and starts the threads.
     fn start(
         config: FilesConfig,
         when_full: WhenFull,
@@ -214,7 +242,7 @@ impl WriterHandle {
     ) -> Result<WriterHandle, String> {
         let path = config.path.clone();
         let layout = config.layout;
-        let opened = if required { AuditFiles::open(config) } else { AuditFiles::open_even_if_full(config) };
+        let opened = if required { AuditFiles::open(config) } else { AuditFiles::open_optional(config) };
         let files = opened.map_err(|e| {
             let remedy = if is_full(&e) {
                 "free up space on that disk, because audit.required=true"
@@ -226,181 +254,37 @@ impl WriterHandle {
         info!(file = %path.display(), "opened the audit log; it continues from the chain value {}", files.last_link());
         let queue = Arc::new(AuditQueue::new(when_full));
         let (alive, over) = channel::<()>();
-        let mut writer = AuditWriter {
+        let (progress, gap_after) = ProgressFile::open(&path, files.last_link().number);
+        let mut writer = AuditWriter::new(WriterParts {
             queue: Arc::clone(&queue),
             files,
+            progress,
             layout,
             required,
             retention,
             metrics: Arc::clone(metrics),
-            notices,
-            failing: false,
-            sync_failed: false,
-        };
-        let run = move || {
+            notices: Arc::clone(&notices),
+        });
+        spawn("audit", move || {
             let _alive = alive;
             writer.run();
-        };
-        let spawned = std::thread::Builder::new().name("audit".to_owned()).spawn(run);
-        spawned.map_err(|e| format!("cannot start the audit writer thread: {e}"))?;
-        Ok(WriterHandle { path, queue, required, thread_exited: Mutex::new(over) })
+        })?;
+        if !required {
+            let queue = Arc::clone(&queue);
+            spawn("audit-stall", move || {
+                while let Some(sequence) = queue.wait_for_stall() {
+                    notices.on_released(sequence);
+                }
+            })?;
+        }
+        let first_service = Once::new();
+        Ok(WriterHandle { path, queue, required, gap_after, first_service, thread_exited: Mutex::new(over) })
     }
 }
 
-/// The state of the writer thread.
-struct AuditWriter {
-    queue: Arc<AuditQueue>,
-    files: AuditFiles,
-    layout: Layout,
-    required: bool,
-    /// `audit.minRetentionHours`.
-    retention: Duration,
-    metrics: Arc<Metrics>,
-    notices: Arc<dyn TrailListener>,
-    /// Whether the last attempt to write failed. This flag ensures that each failure and each recovery is
-    /// reported only once.
-    failing: bool,
-    /// Whether a sync has failed. The content of the file on disk is then unknown, and a later successful
-    /// sync would not prove that the earlier data was stored. The flag is never cleared, because only a
-    /// restart reads the file again.
-    sync_failed: bool,
-}
-
-impl AuditWriter {
-    fn run(&mut self) {
-        // With `audit.required`, clients wait for their records, and the syncs form the batches.
-        let interval = if self.required { Duration::ZERO } else { BATCH_INTERVAL };
-        let mut earliest = Instant::now();
-        loop {
-            let mut batch = self.queue.take(earliest);
-            earliest = Instant::now() + interval;
-            if batch.lost > 0 {
-                batch.records.push_back(self.lost_record(batch.lost));
-            }
-            self.write(&mut batch);
-            self.check_retention();
-            if batch.closed {
-                if let Err(e) = self.files.sync() {
-                    error!(
-                        "disk: the final sync of the audit log failed, so its last records may not be \
-                         on disk: {e}"
-                    );
-                }
-                info!("closed the audit log; it ends with the chain value {}", self.files.last_link());
-                return;
-            }
-        }
-    }
-
-    /// Raises the problem `audit_dropped_early` for one retention period if rotation has deleted young records.
-    fn check_retention(&mut self) {
-        let Some(age) = self.files.take_deleted_age().filter(|age| *age < self.retention) else { return };
-        let now = clock::wall_ms().unsigned_abs() / 1000;
-        let until = &self.metrics.own.audit_dropped_early_until_seconds;
-        if until.get() <= now {
-            warn!(
-                age_seconds = age.as_secs(),
-                "rotation deleted audit records that were younger than audit.minRetentionHours; raise \
-                 audit.file.maxCount, or set audit.whenFlooded=throttle"
-            );
-        }
-        until.set(now + self.retention.as_secs());
-    }
-
-    /// Builds the `auditLost` record for `count` records that the queue dropped.
-    fn lost_record(&self, count: u64) -> String {
-        let count = count.to_string();
-        let now = clock::wall_ms();
-        let lost = Decision::new(AuditSubject::default(), Operation::AuditLost, Code::SystemError, now);
-        self.layout.line(&Decision { extra: &[("count", &count), ("why", "full")], ..lost })
-    }
-
-    /// Writes a batch. With `audit.required`, it retries until the write succeeds or the server stops.
-    /// Without that setting, or after a failed sync, it counts the unwritten records as lost.
-    fn write(&mut self, batch: &mut RecordBatch) {
-        loop {
-            match self.try_write(&mut batch.records) {
-                Ok(()) => {
-                    self.on_write_success();
-                    if self.required {
-                        self.notices.on_durable(batch.last_sequence);
-                    }
-                    return;
-                }
-                Err(e) => self.on_write_failure(&e),
-            }
-            if !self.required || self.sync_failed {
-                return self.give_up(batch);
-            }
-            if batch.closed || self.queue.pause(Duration::from_millis(AUDIT_RETRY_MS)) {
-                // The server is stopping. The replies that were waiting for these records were never sent.
-                return self.give_up(batch);
-            }
-        }
-    }
-
-    /// Counts the unwritten records of a batch as lost.
-    fn give_up(&mut self, batch: &mut RecordBatch) {
-        // The last record stands for those that the queue has dropped, which the metric already includes.
-        if batch.lost > 0 && batch.records.pop_back().is_some() {
-            self.files.record_loss(batch.lost);
-        }
-        self.files.record_loss(batch.records.len() as u64);
-        self.metrics.own.audit_lost.add(batch.records.len() as u64);
-    }
-
-    /// Appends `records` to the files, and syncs them if `audit.required` is set.
-    fn try_write(&mut self, records: &mut VecDeque<String>) -> std::io::Result<()> {
-        if self.sync_failed {
-            return Err(std::io::Error::other("an earlier sync of the audit file failed"));
-        }
-        self.files.append(records)?;
-        if !self.required {
-            return Ok(());
-        }
-        let synced = self.files.sync();
-        self.sync_failed = synced.is_err();
-        synced
-    }
-
-    /// Handles a failed write. Only the first of several consecutive failures is reported.
-    fn on_write_failure(&mut self, why: &std::io::Error) {
-        if std::mem::replace(&mut self.failing, true) {
-            return;
-        }
-        self.metrics.own.audit_unwritable.set(1);
-        self.queue.set_unwritable(true);
-        if self.required {
-            let remedy = if self.sync_failed {
-                "check the disk, then restart the server"
-            } else {
-                "free up disk space, or make sure that its directory exists and is writable"
-            };
-            error!(
-                "disk: cannot write the audit log: {why}; because audit.required=true, the server does \
-                 not serve clients until this is fixed: {remedy}"
-            );
-            self.notices.on_writable_changed(false);
-        } else {
-            error!(
-                "disk: cannot write the audit log: {why}; audit records are dropped and counted until \
-                 this is fixed: check the disk that holds audit.file"
-            );
-        }
-    }
-
-    /// Handles a successful write, and reports the recovery if the previous attempt had failed.
-    fn on_write_success(&mut self) {
-        if !std::mem::take(&mut self.failing) {
-            return;
-        }
-        self.metrics.own.audit_unwritable.set(0);
-        self.queue.set_unwritable(false);
-        info!("the audit log is writable again");
-        if self.required {
-            self.notices.on_writable_changed(true);
-        }
-    }
+fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), String> {
+    let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(run);
+    spawned.map(drop).map_err(|e| format!("cannot start the thread {name}: {e}"))
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ struct RecordingListener {
 }
 
 impl TrailListener for RecordingListener {
-    fn on_durable(&self, upto: u64) {
+    fn on_released(&self, upto: u64) {
         self.durable.store(upto, Ordering::SeqCst);
     }
 
@@ -59,7 +59,7 @@ fn decisions_become_lines_of_a_chained_file() {
     let listener = Arc::new(RecordingListener::default());
     let trail = start(&path, false, &listener);
     trail.record_server_action(Operation::ServerStart, |_| {});
-    assert_eq!(trail.record(&decision(Code::Ok)), None);
+    trail.record(&decision(Code::Ok));
     trail.record(&Decision { operation: Operation::Exists, ..decision(Code::Ok) });
     trail.record(&decision(Code::NoAuth));
     trail.stop(Duration::from_secs(30));
@@ -72,7 +72,7 @@ fn decisions_become_lines_of_a_chained_file() {
     let delete = "2026-11-20 08:14:32,007 ERROR audit.Slf4jAuditLogger: user=zk\toperation=delete\tznode=/a\tresult=failure\tchain=4:";
     assert!(lines[3].starts_with(delete), "{text}");
     assert_eq!(verify(&[path]).expect("read").findings, []);
-    assert_eq!((trail.metrics.own.audit_records.get(), listener.durable.load(Ordering::SeqCst)), (3, 0));
+    assert_eq!((trail.metrics.own.audit_records.get(), listener.durable.load(Ordering::SeqCst)), (3, 3));
 }
 
 #[test]
@@ -112,6 +112,36 @@ fn a_disk_failure_stops_service_until_the_disk_recovers() {
     assert_eq!((trail.metrics.own.audit_unwritable.get(), trail.metrics.own.audit_lost.get()), (0, 0));
     trail.stop(Duration::from_secs(30));
     assert_eq!(verify(&[folder]).expect("read").findings, []);
+}
+
+#[test]
+fn only_an_unclean_end_leaves_a_gap() {
+    let home = tempfile::tempdir().expect("a directory");
+    let path = home.path().join("audit.log");
+    let listener = Arc::new(RecordingListener::default());
+    let gaps = || -> Vec<_> {
+        let report = verify(&[home.path().to_owned()]).expect("read");
+        assert!(report.findings.is_empty() && report.losses.is_empty(), "{report:?}");
+        report.gaps.iter().map(|gap| (gap.zxids.after.0, gap.zxids.up_to.map(|zxid| zxid.0))).collect()
+    };
+    let killed = start(&path, false, &listener);
+    killed.serves_after(Zxid(3));
+    killed.record(&decision(Code::Ok));
+    killed.recorded_up_to(Zxid(5));
+    wait_until(|| gaps() == [(5, None)]);
+
+    let without_quorum = start(&path, false, &listener);
+    without_quorum.recorded_up_to(Zxid(8));
+    without_quorum.stop(Duration::from_secs(30));
+    assert_eq!(gaps(), [(5, None)]);
+
+    for last in [9, 12] {
+        let trail = start(&path, false, &listener);
+        trail.serves_after(Zxid(last));
+        trail.serves_after(Zxid(last + 1));
+        trail.stop(Duration::from_secs(30));
+        assert_eq!(gaps(), [(5, Some(9))]);
+    }
 }
 
 #[test]

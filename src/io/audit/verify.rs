@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 
 use super::chain::ChainLink;
 use super::opened::{OpenedFiles, Selection, chain_path};
-use super::scan::{ChainProblem, Period, Scan};
+use super::progress::Progress;
+use super::scan::{ChainProblem, Period, Scan, ZxidGap};
 
 /// A problem and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +45,8 @@ pub struct VerificationReport {
     pub findings: Vec<ChainFinding>,
     /// The losses that the files record.
     pub losses: Vec<Loss>,
+    /// The places at which a server has not closed its files.
+    pub gaps: Vec<Gap>,
     /// The last file and the last link of each chain.
     pub ends: Vec<(PathBuf, ChainLink)>,
     /// The period that each chain covers.
@@ -83,6 +86,27 @@ pub struct Loss {
     pub records: u64,
 }
 
+/// A place at which records may be missing. Whether any are cannot be known from the files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Gap {
+    pub file: PathBuf,
+    /// The line of the `auditGap` record. `None` for the end of a chain that is still open.
+    pub line: Option<u64>,
+    pub zxids: ZxidGap,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Gap { file, line, zxids } = self;
+        match line {
+            Some(line) => write!(f, "{}:{line}: unclean end before this line: {zxids}", file.display()),
+            None => {
+                write!(f, "{} is not closed; unless its server is still running, {zxids}", file.display())
+            }
+        }
+    }
+}
+
 /// Verifies the given files. For a directory, it verifies all audit files in that directory.
 ///
 /// # Errors
@@ -115,6 +139,16 @@ pub fn verify(paths: &[PathBuf]) -> io::Result<VerificationReport> {
                 line,
                 records,
             }));
+            report.gaps.extend(scan.gaps.iter().map(|&(line, zxids)| Gap {
+                file: file.clone(),
+                line: Some(line),
+                zxids,
+            }));
+        }
+        if let Some(progress) = Progress::read(&base).filter(|_| whole_chains.contains(&base)) {
+            let records = files.iter().rev().find_map(|(_, scan)| scan.last).map_or(0, |link| link.number);
+            let zxids = ZxidGap { after: progress.complete_up_to(records), up_to: None };
+            report.gaps.push(Gap { file: base.clone(), line: None, zxids });
         }
         let periods = files.iter().filter_map(|(_, scan)| scan.period.clone());
         let first = files.iter().find_map(|(_, scan)| scan.first).unwrap_or(0);

@@ -98,6 +98,9 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
             "{file}:{line}: lost: the server lost {records} before this line; its log has the cause"
         )?;
     }
+    for gap in &report.gaps {
+        writeln!(out, "{}", printable(gap))?;
+    }
     for coverage in &report.coverage {
         writeln!(out, "{}", printable(coverage))?;
     }
@@ -106,6 +109,7 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
     }
     let files = counted(report.files, "file");
     let records = counted(report.records, "record");
+    let gaps = report.gaps.iter().filter(|gap| gap.line.is_some() && !gap.zxids.is_empty()).count();
     match report.findings.len() {
         0 if !losses.is_empty() => {
             let lost = counted(losses.iter().map(|loss| loss.records).fold(0, u64::saturating_add), "record");
@@ -114,6 +118,11 @@ fn print(report: &VerificationReport, out: &mut dyn Write) -> io::Result<()> {
                 "verified {records} in {files}, but the server lost {lost}: the log is NOT complete"
             )
         }
+        0 if gaps > 0 => writeln!(
+            out,
+            "{records} in {files}: the chain is intact, but records may be missing after {}",
+            counted(gaps, "unclean end")
+        ),
         0 => writeln!(out, "{records} in {files}: the chain is intact"),
         n => writeln!(
             out,

@@ -137,6 +137,9 @@ impl Applier {
         self.last = self.last.max(header.zxid);
 
         session::apply_effects(cx, store, &pending);
+        if shared.audited() {
+            shared.observer.decided_up_to(header.zxid);
+        }
         reply::reply(shared, store, &pending, &applied, cx.now);
         match pending.source {
             TxnSource::Client(origin) => {

@@ -31,6 +31,7 @@ mod login_state;
 mod permissions;
 mod policy;
 mod reconnect;
+mod recorded;
 mod review;
 pub(crate) mod survey;
 mod verdicts;
@@ -103,6 +104,7 @@ struct OutgoingQueue {
     bytes: Vec<u8>,
     /// Whether the connection is to be closed once the queue is empty.
     close: bool,
+    audited_prefix: recorded::AuditedPrefix,
 }
 
 /// Long replies in pieces, each preceded by the frames that were queued before it.
@@ -302,7 +304,7 @@ pub struct Conn {
     /// What the access policies permit these identities, if that has been needed: see [`policy`].
     grants: RwLock<Option<Arc<Grants>>>,
     pub(super) login: LoginState,
-    /// The position of the last audit record that must be on disk before the queued bytes may be sent.
+    /// The position of the last audit record that must be written before the queued bytes may be sent.
     audit_position: AtomicU64,
     diagnosis: Diagnosis,
 }
@@ -707,27 +709,6 @@ impl Conn {
     ) -> Option<AfterSend> {
         let mut q = self.queue.lock();
         q.is_sendable(may_send).then(|| self.take(&mut q, into, chunk))
-    }
-
-    /// Holds back the queued bytes until the audit records up to the position `sequence` are on disk.
-    pub fn wait_for_record(&self, sequence: u64) {
-        self.audit_position.fetch_max(sequence, Ordering::AcqRel);
-    }
-
-    /// Like [`Conn::take_chunk_of`], but takes nothing while the queue is waiting for an audit record after
-    /// `safe`, the position up to which the audit trail is on disk.
-    pub fn take_if_recorded(
-        &self,
-        safe: u64,
-        chunk: usize,
-        into: &mut Vec<u8>,
-        may_send: impl FnOnce() -> bool,
-    ) -> Option<AfterSend> {
-        let mut q = self.queue.lock();
-        // A record's position is stored before its reply is queued. Reading the position with the queue
-        // locked therefore covers every reply in the queue.
-        let is_recorded = self.audit_position.load(Ordering::Acquire) <= safe;
-        (is_recorded && q.is_sendable(may_send)).then(|| self.take(&mut q, into, chunk))
     }
 
     /// Gives the empty `buffer` to the queue if the queue has no allocation of its own, so that the next

@@ -112,7 +112,17 @@ impl Replica {
         observer: Arc<dyn Observe>,
     ) -> Replica {
         let (store, tracker) = prepare_standalone(&config, recovered, now);
-        Replica::with_role(Shared::new(config, store, tracker, observer, false), RoleState::Standalone, now)
+        let shared = Shared::new(config, store, tracker, observer, false);
+        let mut replica = Replica::with_role(shared, RoleState::Standalone, now);
+        replica.begin_proposing(now);
+        replica
+    }
+
+    /// Prepares a standalone server or a new leader for its first request.
+    fn begin_proposing(&mut self, now: Now) {
+        self.shared.observer.serves_after(self.proposer.last());
+        let Parts { mut cx, write_queue, applier, .. } = self.parts(now);
+        write_queue.restrict_new_tree(&mut cx, applier);
     }
 
     /// Creates a member of an ensemble, which serves no clients until it has a role.

@@ -59,6 +59,7 @@ impl Replica {
         self.expiry.close_sessions(store.orphans().into_iter().map(SessionId));
         self.role = RoleState::Leading(Box::new(LeaderState::new(epoch)));
         drop(store);
+        self.begin_proposing(now);
         if let Some(held) = held {
             self.resume(held, now);
         }
@@ -91,6 +92,7 @@ impl Replica {
         // after it.
         let committed = self.applier.committed();
         self.applier.digests_mut().mark_exact(committed);
+        self.shared.observer.serves_after(self.proposer.last().max(committed));
         if let Some(held) = held {
             self.resume(held, now);
         }

@@ -202,7 +202,7 @@ impl ClientService {
     /// the audit log, which holds writes back until they are recorded.
     #[inline]
     fn required_audit(&self) -> Option<&Auditor> {
-        self.audit.as_ref().filter(|audit| audit.barrier().is_some())
+        self.audit.as_ref().filter(|audit| audit.is_required())
     }
 
     #[inline]
@@ -527,9 +527,9 @@ impl Service for ClientService {
         let may_send =
             || self.state.shared_if_leased().is_none_or(|shared| shared.may_send(conn, clock::mono()));
         let chunk = self.admission.output_budget().chunk_bytes();
-        let taken = match self.audit.as_ref().and_then(Auditor::barrier) {
+        let taken = match &self.audit {
             None => conn.take_chunk_of(chunk, into, may_send),
-            Some(hold) => hold.take_outgoing(conn, chunk, into, may_send),
+            Some(audit) => audit.take_outgoing(conn, chunk, into, may_send),
         };
         match taken {
             Some(taken) => {
@@ -541,7 +541,7 @@ impl Service for ClientService {
                 }
                 OutputStatus { close_after: taken.close_after, withheld: false, has_more_chunks: taken.more }
             }
-            // The output is held back, because its audit records are not on disk yet or because this member's
+            // The output is held back, because its audit records are not written yet or because this member's
             // lease has expired (see `ServerState::shared_if_leased`).
             None => OutputStatus { close_after: false, withheld: true, has_more_chunks: false },
         }

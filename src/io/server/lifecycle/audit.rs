@@ -34,8 +34,7 @@ pub(crate) fn open(
     let hold = Arc::new(AuditBarrier::default());
     let trail = Trail::start(&settings.audit, account, Arc::clone(metrics), Arc::clone(&hold) as _)
         .map_err(|why| ServerFailure::new(ExitCode::Invocation, why))?;
-    let required = settings.audit.required.then(|| Arc::clone(&hold));
-    let audit = Auditor::new(Arc::new(trail), providers.clone(), required);
+    let audit = Auditor::new(Arc::new(trail), providers.clone(), Arc::clone(&hold), settings.audit.required);
     if settings.audit.required {
         // `state` can reach `hold` through the core loop, so a strong reference in the callback would form a
         // cycle.

@@ -126,6 +126,8 @@ impl RunningServer {
         self.inbox.push(CoreMessage::Finish);
         core.wait(Duration::from_millis(FINISH_MS));
         self.inbox.close();
+        // A connection that is killed sends only the replies whose audit records are written.
+        self.audit.iter().for_each(Auditor::flush_replies);
         self.state.listeners().kill_all(KillReason::Shutdown);
         // The disk thread stops only now, because the core loop needed it to complete the last writes.
         self.log.finish();

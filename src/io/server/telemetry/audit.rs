@@ -1,16 +1,15 @@
 //! Connects the server to the audit log. Adds user names to records, and delays whatever must wait for a
-//! record to reach the disk.
+//! record.
 //!
-//! With `audit.required`, each record has a sequence number, called its *place*. The audit log reports the
-//! place up to which all records are on disk.
+//! With `audit.file`, each record has a sequence number, and the audit log reports up to which number the records are
+//! released (see [`crate::audit::trail`]).
 //!
 //! # Invariants
 //!
-//! With `audit.required`:
+//! A connection's output is sent only after the records that preceded it are released. This is checked under the lock
+//! of its output queue. With `audit.required`, also:
 //!
 //! * A write or an administrative action begins only after a record of the request is on disk.
-//! * A connection's output is sent only after every record about that connection is on disk. This is checked
-//!   under the lock of its output queue.
 //! * Nothing is served while the audit log cannot be written.
 
 use std::fmt::Write as _;
@@ -37,6 +36,9 @@ use crate::types::{Id, SessionId};
 /// the action is refused.
 const AUDIT_WAIT_MS: u64 = 20_000;
 
+/// How long a stopping server waits for the records of its last replies, in milliseconds.
+const AUDIT_REPLIES_MS: u64 = 100;
+
 /// The error returned when an administrative action is refused because its audit record did not reach the
 /// disk.
 #[derive(Debug, thiserror::Error)]
@@ -50,21 +52,66 @@ pub(crate) struct Unrecorded;
 pub(crate) struct Auditor {
     trail: Arc<Trail>,
     providers: Arc<Providers>,
-    /// Present with `audit.required`.
-    hold: Option<Arc<AuditBarrier>>,
+    barrier: Arc<AuditBarrier>,
+    is_required: bool,
 }
 
 impl Auditor {
-    /// Wraps an open audit log. `providers` map identities to user names.
-    pub(crate) fn new(trail: Arc<Trail>, providers: Providers, hold: Option<Arc<AuditBarrier>>) -> Auditor {
-        Auditor { trail, providers: Arc::new(providers), hold }
+    /// Wraps an open audit log, whose listener is `barrier`. `providers` map identities to user names.
+    pub(crate) fn new(
+        trail: Arc<Trail>,
+        providers: Providers,
+        barrier: Arc<AuditBarrier>,
+        is_required: bool,
+    ) -> Auditor {
+        Auditor { trail, providers: Arc::new(providers), barrier, is_required }
     }
 
-    /// Returns the barrier that holds back replies until their audit records have been written, or `None` if
-    /// auditing is not required.
+    /// Returns the value of `audit.required`.
     #[inline]
-    pub(crate) fn barrier(&self) -> Option<&AuditBarrier> {
-        self.hold.as_deref()
+    pub(crate) fn is_required(&self) -> bool {
+        self.is_required
+    }
+
+    /// Returns the barrier if writes and administrative actions have to wait for their records too.
+    fn required_barrier(&self) -> Option<&AuditBarrier> {
+        self.is_required.then_some(&*self.barrier)
+    }
+
+    /// Takes those of a connection's outgoing bytes whose audit records are released. If there are none, arranges
+    /// for the connection to be woken. `chunk` and `may_send` are as in [`Conn::take_chunk_of`].
+    pub(crate) fn take_outgoing(
+        &self,
+        conn: &Arc<Conn>,
+        chunk: usize,
+        into: &mut Vec<u8>,
+        may_send: impl Fn() -> bool,
+    ) -> Option<AfterSend> {
+        let safe = || self.barrier.safe.load(Ordering::Acquire);
+        let mut is_recorded = false;
+        let taken = conn.take_if_recorded(safe(), chunk, into, || {
+            is_recorded = true;
+            may_send()
+        });
+        // If the records are released and nothing was taken, `may_send` has held the output back, and there is
+        // no record to wait for.
+        if taken.is_some() || is_recorded {
+            return taken;
+        }
+        self.barrier.waiting.lock().push(Arc::clone(conn));
+        self.trail.hurry();
+        // Check again: if `safe` advanced before the connection was added to the list, no wake-up will come.
+        conn.take_if_recorded(safe(), chunk, into, may_send)
+    }
+
+    /// Waits briefly until the replies that are queued may be sent. Called at shutdown.
+    pub(crate) fn flush_replies(&self) {
+        self.trail.hurry();
+        if !self.trail.is_stalled() {
+            let _ = self
+                .barrier
+                .wait_until_safe(self.trail.last_sequence(), Duration::from_millis(AUDIT_REPLIES_MS));
+        }
     }
 
     /// Returns the underlying audit log.
@@ -72,15 +119,15 @@ impl Auditor {
         &self.trail
     }
 
-    /// Records a decision. With `audit.required`, further replies on `conn` wait for the record.
+    /// Records a decision. Further replies on `conn` wait for the record.
     pub(crate) fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
         if let (Some(conn), Some(sequence)) = (conn, self.record(conn, decision)) {
             conn.wait_for_record(sequence);
         }
     }
 
-    /// Adds the time and the user's names to `decision`, and records it. Returns the record's place if
-    /// `audit.required` is set.
+    /// Adds the time and the user's names to `decision`, and records it. Returns the record's sequence
+    /// number if a reply has to wait for it.
     fn record(&self, conn: Option<&Conn>, decision: &Decision<'_>) -> Option<u64> {
         let identities = shorten::identities(decision.who.identities);
         let mut users = self.users(&identities);
@@ -103,7 +150,7 @@ impl Auditor {
     /// Passes a connection's messages to the core loop. With `audit.required`, each write among them is
     /// recorded first, and all of the messages are held back until these records are on disk.
     pub(crate) fn submit(&self, mut messages: Vec<CoreMessage>, core: &Arc<Queue<CoreMessage>>) {
-        let Some(hold) = self.hold.as_ref().filter(|_| !messages.is_empty()) else {
+        let Some(hold) = self.required_barrier().filter(|_| !messages.is_empty()) else {
             core.push_all(&mut messages);
             return;
         };
@@ -118,7 +165,7 @@ impl Auditor {
 
     /// Waits briefly until all accepted writes have been passed to the core loop. Called at shutdown.
     pub(crate) fn flush_writes(&self) {
-        if let Some(hold) = &self.hold {
+        if let Some(hold) = self.required_barrier() {
             // Writes that are still held back never take effect, and their clients get no reply.
             let _ = hold.wait_until_safe(hold.writes.last_sequence(), Duration::from_millis(FLUSH_MS));
         }
@@ -132,7 +179,7 @@ impl Auditor {
     /// Fails if the record did not reach the disk. The caller must then not perform the action. The refusal
     /// is recorded if the file becomes writable again.
     pub(crate) fn begin(&self, action: &Decision<'_>) -> Result<(), Unrecorded> {
-        let Some(hold) = &self.hold else { return Ok(()) };
+        let Some(hold) = self.required_barrier() else { return Ok(()) };
         let sequence = self.record(None, &Decision { outcome: Outcome::Invoked, ..*action });
         let recorded =
             hold.wait_until_safe(sequence.unwrap_or(u64::MAX), Duration::from_millis(AUDIT_WAIT_MS));
@@ -145,7 +192,7 @@ impl Auditor {
     /// Records the result of an administrative action. With `audit.required`, blocks until the record is on
     /// disk.
     pub(crate) fn end(&self, action: &Decision<'_>) {
-        if let (Some(hold), Some(sequence)) = (&self.hold, self.record(None, action)) {
+        if let (Some(hold), Some(sequence)) = (self.required_barrier(), self.record(None, action)) {
             // If this fails the operator still gets the result: the action has happened, and `begin` has
             // recorded it.
             let _ = hold.wait_until_safe(sequence, Duration::from_millis(AUDIT_WAIT_MS));
@@ -278,11 +325,10 @@ fn with_admin_decision<R>(
     record(&Decision { extra: &extra, ..Decision::new(who, Operation::Admin, code, 0) })
 }
 
-/// Delays replies, writes and administrative actions until their audit records are on disk. Exists only for
-/// `audit.required`.
+/// Delays replies, writes and administrative actions until their audit records are released.
 #[derive(Default)]
 pub(crate) struct AuditBarrier {
-    /// All records up to this place are on disk.
+    /// All records up to this sequence number are released.
     safe: AtomicU64,
     /// Connections to wake when `safe` advances.
     waiting: Mutex<Vec<Arc<Conn>>>,
@@ -296,7 +342,7 @@ pub(crate) struct AuditBarrier {
 }
 
 impl AuditBarrier {
-    /// Blocks until the record at `sequence` is on disk. Fails after `patience`, or as soon as the log cannot be
+    /// Blocks until the record at `sequence` is released. Fails after `patience`, or as soon as the log cannot be
     /// written.
     fn wait_until_safe(&self, sequence: u64, patience: Duration) -> Result<(), Unrecorded> {
         let deadline = Instant::now() + patience;
@@ -311,31 +357,6 @@ impl AuditBarrier {
         Ok(())
     }
 
-    /// Takes a connection's outgoing bytes if every audit record that they depend on is on disk. Otherwise
-    /// arranges for the connection to be woken when more records have reached the disk. `chunk` and `may_send` are as
-    /// in [`Conn::take_chunk_of`].
-    pub(crate) fn take_outgoing(
-        &self,
-        conn: &Arc<Conn>,
-        chunk: usize,
-        into: &mut Vec<u8>,
-        may_send: impl Fn() -> bool,
-    ) -> Option<AfterSend> {
-        let mut is_recorded = false;
-        let taken = conn.take_if_recorded(self.safe.load(Ordering::Acquire), chunk, into, || {
-            is_recorded = true;
-            may_send()
-        });
-        // If the records are on disk and nothing was taken, `may_send` has held the output back, and there is
-        // no record to wait for.
-        if taken.is_some() || is_recorded {
-            return taken;
-        }
-        self.waiting.lock().push(Arc::clone(conn));
-        // Check again: if `safe` advanced before the connection was added to the list, no wake-up will come.
-        conn.take_if_recorded(self.safe.load(Ordering::Acquire), chunk, into, may_send)
-    }
-
     /// Registers a callback that is called with `false` when records can no longer be written, and with
     /// `true` when they can again.
     pub(crate) fn on_service(&self, service: impl Fn(bool) + Send + Sync + 'static) {
@@ -348,7 +369,7 @@ impl AuditBarrier {
 }
 
 impl TrailListener for AuditBarrier {
-    fn on_durable(&self, upto: u64) {
+    fn on_released(&self, upto: u64) {
         self.writes.open_up_to(upto);
         self.safe.fetch_max(upto, Ordering::AcqRel);
         let waiting = std::mem::take(&mut *self.waiting.lock());

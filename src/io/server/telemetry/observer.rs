@@ -36,7 +36,7 @@ use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::audit_event::Decision;
-use crate::types::{Frequency, IntervalLimiter, SessionId};
+use crate::types::{Frequency, IntervalLimiter, SessionId, Zxid};
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in
 /// milliseconds.
@@ -373,6 +373,18 @@ impl Observe for Observer {
     fn decided(&self, conn: Option<&Conn>, decision: &Decision<'_>) {
         if let Some(audit) = &self.audit {
             audit.decided(conn, decision);
+        }
+    }
+
+    fn decided_up_to(&self, zxid: Zxid) {
+        if let Some(audit) = &self.audit {
+            audit.trail().recorded_up_to(zxid);
+        }
+    }
+
+    fn serves_after(&self, zxid: Zxid) {
+        if let Some(audit) = &self.audit {
+            audit.trail().serves_after(zxid);
         }
     }
 }
