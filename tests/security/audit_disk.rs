@@ -89,7 +89,7 @@ fn the_leaders_audit_disk_delays_only_its_own_writers() {
 #[test]
 fn a_stall_delays_replies_once_and_a_kill_during_it_is_reported() {
     const DURING_STALL: u32 = 200;
-    need!("a hanging audit disk", skip::root());
+    need!("a hanging audit disk", SlowDisk::possible());
     let dir = Dir::new("audit-stall");
     let file = dir.path().join("audit.log");
     let spec = Spec::new()
@@ -100,7 +100,7 @@ fn a_stall_delays_replies_once_and_a_kill_during_it_is_reported() {
     let mut server = Server::start(Kind::Oxkeeper, &spec).expect("a server");
     let mut wire = Wire::connect(server.port(), 30_000).expect("a session");
     let pid = server.process().pid();
-    let stall = need!("a hanging audit disk", stall_audit_thread(pid, server.home()));
+    let stall = stall_audit_thread(pid, server.home()).unwrap();
     let begun = Instant::now();
     for n in 0..DURING_STALL {
         assert_eq!(wire.create(&format!("/stalled{n}"), b"", 0).expect("a reply"), 0);

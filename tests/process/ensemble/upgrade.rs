@@ -32,9 +32,9 @@ fn previous_binary() -> Result<PathBuf, Missing> {
         .ok_or_else(|| Missing::new("make upgrade builds the previous release and runs it"))
 }
 
-fn older_binary() -> Result<PathBuf, String> {
+fn older_binary() -> Result<PathBuf, Missing> {
     let path = std::env::var_os("OXKEEPER_OLDER_BINARY").filter(|path| !path.is_empty());
-    path.map(PathBuf::from).ok_or_else(|| "make upgrade runs it".to_owned())
+    path.map(PathBuf::from).ok_or_else(|| Missing::new("make upgrade runs it"))
 }
 
 /// Starts all members with `binary`, or with the binary under test if it is `None`.
