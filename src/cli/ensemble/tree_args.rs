@@ -177,11 +177,7 @@ pub(crate) fn with_ancestors(znode: &str) -> impl Iterator<Item = &str> {
 /// # Errors
 ///
 /// Fails if `visit` returns an error, or if the session fails.
-fn visit_live_tree(
-    session: &Blocking,
-    top: &str,
-    visit: &mut ZnodeVisitor<'_>,
-) -> Result<u64, CommandError> {
+fn visit_live_tree(session: &Blocking, top: &str, visit: &mut ZnodeVisitor<'_>) -> Result<u64, CommandError> {
     let mut progress = Progress::on_terminal();
     let mut walk = Walk::new(session, top, WalkOptions { data: false });
     let mut seen = 0;

@@ -351,6 +351,10 @@ impl<D: Disk> Storage<D> {
     ///
     /// The call may be repeated if it also fails for lack of space.
     pub(crate) fn discard_partial_write(&mut self) -> Result<()> {
+        // Nothing has been appended to damaged files, but an epoch or a last copy may have waited for space.
+        if self.damaged.is_some() {
+            return Ok(());
+        }
         self.guarded(|s| s.log.discard_partial_write())
     }
 
