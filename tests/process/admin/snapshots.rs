@@ -148,12 +148,10 @@ fn both_are_refused_without_rights_and_limited_and_switched_off() {
     let (_server, port) = start(Kind::Oxkeeper, silent).expect("Oxkeeper");
     assert_eq!(get(port, "/commands/snapshot").status, 401);
     let open = request(port, "GET", "/commands/snapshot", &[("authorization", "digest made:up")], &[]);
-    assert_eq!(
-        open.status,
-        403,
-        "a root ACL that is open to everyone grants no admin rights: {}",
-        open.text()
-    );
+    assert_eq!(open.status, 403, "{}", open.text());
+    for advice in ["admin.auth.restore.1=digest:made:HASH", "The first role also ends the access of root"] {
+        assert!(open.text().contains(advice), "{}", open.text());
+    }
     assert_eq!(
         snapshot(port).status,
         500,
@@ -182,10 +180,10 @@ fn statuses_as_root_owner(server: &Server, port: u16, other: Acl) -> (u16, u16) 
 }
 
 #[test]
-fn the_root_acl_grants_snapshots_only_when_it_is_closed_and_no_role_is_configured() {
+fn only_the_restore_role_grants_snapshots_whatever_the_root_acl_is() {
     let (server, port) = start(Kind::Oxkeeper, spec()).expect("Oxkeeper");
     assert_eq!(statuses_as_root_owner(&server, port, Acl::open()), (403, 403));
-    assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (200, 200));
+    assert_eq!(statuses_as_root_owner(&server, port, Acl::read_only()), (403, 403));
 
     let with_operator = spec().cfg(&format!("admin.auth.operate.1=digest:{}", digest("ops:pw")));
     let (server, port) = start(Kind::Oxkeeper, with_operator).expect("Oxkeeper");

@@ -5,7 +5,8 @@
 //! * An identity is established only by a Kerberos ticket, a client certificate or a password. Neither the
 //!   client's address nor a header that merely names a user is enough.
 //! * Passwords are accepted only over TLS or from a loopback address.
-//! * Authentication alone grants no permissions. They come from the user's role.
+//! * Authentication alone grants no permissions. They come from the user's role, and never from an ACL,
+//!   which clients can set.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,13 +19,13 @@ use crate::auth::policy::{Client, Grants};
 use crate::auth::reason::Reason;
 use crate::auth::rules::AdminRole;
 use crate::auth::sasl::AuthRefusal;
-use crate::auth::{AclCaller, AuthOutcome, Providers, address_identity, all_of, x509_identities};
+use crate::auth::{AclCaller, AuthOutcome, Providers, address_identity, x509_identities};
 use crate::config::settings::AdminAuth;
 use crate::kerberos::spnego::Spnego;
 use crate::net::http::{HttpRequest, header};
 use crate::replica::Shared;
 use crate::server::auth::roles::AdminRoles;
-use crate::types::{Acl, Id, perms};
+use crate::types::Id;
 
 /// A user who has authenticated to the admin server.
 #[derive(Debug, Clone)]
@@ -55,15 +56,6 @@ pub(super) fn grants_of(user: Option<&AuthenticatedUser>, shared: &Shared) -> Gr
         principal: principal_of(user),
         required_schemes: config.enforcement.schemes.as_deref(),
     })
-}
-
-/// Returns whether the access policies refuse the user anything, anywhere in the tree.
-fn is_restricted(user: &AuthenticatedUser, shared: &Shared) -> bool {
-    let grants = grants_of(Some(user), shared);
-    let rules = shared.config().access.rules();
-    let roots = rules.settings.policies.iter().flat_map(|policy| &policy.paths).map(String::as_str);
-    let bits = [perms::READ, perms::WRITE, perms::CREATE, perms::DELETE, perms::ADMIN];
-    roots.chain(["/"]).any(|root| bits.iter().any(|bit| grants.check(root, *bit).is_refusal()))
 }
 
 /// The challenge that makes a browser ask for a password.
@@ -250,41 +242,6 @@ impl Authenticator {
         self.roles.role(&Client::new(caller, sasl.get(1).map(|principal| principal.id.as_str())))
     }
 
-    /// Returns whether the ACL of `/` allows this user to take and restore snapshots. ZooKeeper authorizes
-    /// these commands by that ACL.
-    ///
-    /// On a new server the ACL of `/` is open, so any client could make itself the owner, and the server
-    /// cannot know whether that client is an operator. The ACL is therefore consulted only if the
-    /// configuration assigns no roles. Like any ACL, it cannot override a policy.
-    pub(crate) fn owns_root(&self, known: &AuthenticatedUser, shared: &Shared) -> bool {
-        if self.has_roles() || is_restricted(known, shared) {
-            return false;
-        }
-        let acl = shared.store().tree.get("/").map(|root| root.acl().to_vec());
-        acl.is_some_and(|acl| self.is_owner(known, &acl))
-    }
-
-    /// Returns whether the entries of `acl` that name specific users grant this user every permission, and
-    /// only such named users can change `acl`.
-    fn is_owner(&self, known: &AuthenticatedUser, acl: &[Acl]) -> bool {
-        let (anonymous, named): (Vec<Acl>, Vec<Acl>) =
-            acl.iter().cloned().partition(|entry| self.is_anonymous(&entry.id));
-        let anybody_can_change_it = self.providers.skip_acl
-            || acl.is_empty()
-            || anonymous.iter().any(|entry| entry.perms & perms::ADMIN != 0);
-        let caller = AclCaller { providers: &self.providers, identities: &known.ids };
-        !anybody_can_change_it && !named.is_empty() && all_of(&named, perms::ALL, caller)
-    }
-
-    /// Returns whether an ACL entry with this id matches clients regardless of which user they are.
-    fn is_anonymous(&self, id: &Id) -> bool {
-        match id.scheme.as_str() {
-            "world" | "ip" => true,
-            "sasl" => self.providers.any_sasl_user.as_deref() == Some(&id.id),
-            _ => false,
-        }
-    }
-
     /// Returns the authentication providers, which the tree browser needs to evaluate ACLs.
     pub(crate) fn providers(&self) -> &Providers {
         &self.providers
@@ -361,33 +318,6 @@ mod tests {
             .expect("taken")
             .expect("somebody");
         assert_eq!(known.role, None);
-    }
-
-    #[test]
-    fn an_acl_that_anybody_can_change_has_no_owner() {
-        let mut authenticator = authenticator();
-        authenticator.providers.any_sasl_user = Some("anyone".to_owned());
-        let known = authenticator.identify(&asked("127.0.0.1", Some("digest eve:pw")));
-        let known = known.expect("taken").expect("somebody");
-        let entry = |scheme: &str, id: &str, perms| Acl { perms, id: Id::new(scheme, id) };
-        let own = entry("digest", &generate_digest(DigestAlgorithm::Sha1, "eve:pw"), perms::ALL);
-        let all_but_admin = perms::ALL & !perms::ADMIN;
-        for (other, is_owner) in [
-            (Acl::read_only(), true),
-            (entry("world", "anyone", all_but_admin), true),
-            (entry("sasl", "ops", perms::ALL), true),
-            (Acl::open(), false),
-            (entry("world", "anyone", perms::ADMIN), false),
-            (entry("ip", "0.0.0.0/0", perms::ADMIN), false),
-            (entry("ip", "10.0.0.1", perms::ALL), false),
-            (entry("sasl", "anyone", perms::ADMIN), false),
-        ] {
-            assert_eq!(authenticator.is_owner(&known, &[own.clone(), other.clone()]), is_owner, "{other:?}");
-        }
-        assert!(!authenticator.is_owner(&known, &[]));
-        assert!(!authenticator.is_owner(&known, &[Acl::read_only()]));
-        authenticator.providers.skip_acl = true;
-        assert!(!authenticator.is_owner(&known, &[own]));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! | [`context`] | the handles to the rest of the server |
 //! | `site` | routes and authorizes requests |
 //! | [`identity`] | authenticates users and determines their roles |
+//! | `advice` | words the line of zoo.cfg that a refused user lacks |
 //! | `initiator` | determines whether a request comes from a script, one of this server's pages or another site |
 //! | [`source`] | supplies the data that the admin commands report |
 //! | [`snapshots`] | the `snapshot` and `restore` commands |
@@ -24,6 +25,7 @@
 //! startup fails. If neither is set, the server logs a warning and runs without an admin server.
 
 mod actions;
+mod advice;
 mod browse;
 pub(crate) mod context;
 mod ensemble_view;

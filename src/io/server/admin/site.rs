@@ -18,6 +18,7 @@ use maud::{PreEscaped, html};
 use tracing::{info, warn};
 
 use super::actions::parse_session;
+use super::advice::RoleAdvice;
 use super::context::AdminContext;
 use super::identity::{AuthenticatedUser, Authenticator, BASIC_CHALLENGE, is_basic, is_logged_out};
 use super::initiator::RequestInitiator;
@@ -187,25 +188,30 @@ impl AdminSite {
             return Ok(());
         }
         let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, route, None))) };
-        let role = known.role.or_else(|| self.root_role(known, needed));
-        if role >= Some(needed) || self.root_role(known, needed).is_some() {
+        let role = known.role;
+        if role >= Some(needed) {
             return Ok(());
         }
         if let Some(source) = password_source(asked, known).filter(|_| role.is_none()) {
             self.wrong_passwords.record_failure(source, clock::mono());
             self.context.metrics().logins.refused(Reason::AuthRefused.code());
         }
+        let advice = self.advice(needed, Some(known));
         if role.is_none() && is_basic(asked) {
             // Every password yields some digest id, so a mistyped password looks like a user without a role.
             // Answer with 401 so that the browser prompts again. After a 403 it would keep sending the same
             // password.
             let why = "Not authenticated: wrong user or password, or the user has no role in admin.auth";
             self.audit_denial(asked, Some(known), route, why);
-            return Err(Box::new(self.challenge(asked, route, why)));
+            return Err(Box::new(self.challenge(asked, route, &format!("{why}. {advice}"))));
         }
-        let why = format!("Not authorized: this needs the role {0}; see admin.auth.{0}", needed.name());
+        let why = format!("Not authorized: this needs the role {}", needed.name());
         self.audit_denial(asked, Some(known), route, &why);
-        Err(Box::new(refuse(StatusCode::FORBIDDEN, route, &why)))
+        Err(Box::new(refuse(StatusCode::FORBIDDEN, route, &format!("{why}. {advice}"))))
+    }
+
+    fn advice(&self, needed: AdminRole, user: Option<&AuthenticatedUser>) -> String {
+        RoleAdvice { needed, user, has_roles: self.authenticator.has_roles(), is_open: self.is_open() }.text()
     }
 
     /// Refuses a client that is denied or has sent too many wrong passwords. The right password is then refused
@@ -232,13 +238,6 @@ impl AdminSite {
         self.context.metrics().logins.refused(reason.code());
         self.audit_denial(asked, known, route, why);
         Err(Box::new(refuse(status, route, why)))
-    }
-
-    /// Returns the `Restore` role if the request needs it and the user has all permissions on `/`. As in
-    /// ZooKeeper, such a user may take and restore snapshots.
-    fn root_role(&self, known: &AuthenticatedUser, needed: AdminRole) -> Option<AdminRole> {
-        let serving = self.context.state().serving().filter(|_| needed == AdminRole::Restore)?;
-        self.authenticator.owns_root(known, &serving.shared).then_some(AdminRole::Restore)
     }
 
     /// Builds the 401 reply to a request whose credentials are missing (`refusal` is `None`) or were refused.

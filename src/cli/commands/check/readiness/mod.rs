@@ -15,6 +15,7 @@ mod acls;
 mod action;
 mod audit;
 mod data;
+mod exposure;
 mod kerberos;
 mod launcher;
 mod live_tree;

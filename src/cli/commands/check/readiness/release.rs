@@ -62,7 +62,7 @@ impl Release {
     }
 
     /// Vendors append their own numbers, as in `3.4.6.2.6.5.0-292` and `3.6.3-h0.cbu.mrs.321.r11`.
-    fn parse(text: &str) -> Option<Release> {
+    pub(super) fn parse(text: &str) -> Option<Release> {
         let mut numbers = text.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse().ok());
         Some(Release(numbers.next()??, numbers.next()??, numbers.next()??))
     }
@@ -165,12 +165,14 @@ impl Release {
         }
     }
 
+    pub(super) fn has_snapshot_commands(self) -> bool {
+        self >= Release(3, 9, 0)
+    }
+
     fn check_admin_server(self, settings: &Settings, process: Option<&JavaProcess>, report: &mut Readiness) {
         let admin = &settings.admin;
         let key = keys::ADMIN_ENABLE_SERVER.entry();
-        if !admin.enable_server
-            || process.is_some_and(|process| process.properties.contains_key(key.property))
-        {
+        if !admin.enable_server {
             return;
         }
         // Later releases have no admin server either if their class path lacks Jetty, as Kafka's and HBase's may.
@@ -178,15 +180,10 @@ impl Release {
             Some(process) => process.ports.contains(&admin.server_port) || process.names_admin_port(),
             None => self >= Release(3, 5, 0),
         };
-        let is_local = admin.server_address.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
-        if has_server && !admin.auth.is_configured && !is_local {
-            report.add(
-                "admin-access",
-                Urgency::Advised,
-                "admin commands other than ruok and monitor will need a role",
-                "if scripts use them, give those credentials as admin.md describes, or set admin.serverAddress=127.0.0.1",
-            );
-        } else if !has_server && !admin.address_is_explicit && !is_set(settings, key) {
+        let has_flag = process.is_some_and(|process| process.properties.contains_key(key.property));
+        if has_server {
+            super::exposure::check_admin_server(admin, self, report);
+        } else if !has_flag && !admin.address_is_explicit && !is_set(settings, key) {
             let problem = format!(
                 "this ZooKeeper leaves port {} to other programs, such as Ambari's server, but Oxkeeper would take it",
                 admin.server_port
