@@ -160,8 +160,9 @@ enum Command {
 }
 
 impl Command {
-    /// Returns whether the site decides who can read the command's files, as it does for ZooKeeper's data
-    /// directories. The files of all other commands are private, because they may hold a copy of the data.
+    /// Returns whether the site's umask applies to the command's files, such as `myid` and the server's log. Even
+    /// then, only the group can get access to the data (see `RealDisk`). The files of all other commands are
+    /// private, because they may hold a copy of the data.
     fn keeps_umask(&self) -> bool {
         matches!(self, Command::Serve(_) | Command::Container(_) | Command::Init(_) | Command::Generate(_))
     }

@@ -12,7 +12,7 @@ use crate::support::dirs::Dir;
 use crate::support::platform::{NOBODY, give_to_server};
 use crate::support::raw_client::Wire;
 use crate::support::skip::Missing;
-use crate::support::{Server, Spec, ox, ports, process, skip};
+use crate::support::{Server, Spec, fourlw, ox, platform, ports, process, skip, wait};
 
 fn run(args: &[&str]) -> Result<String, String> {
     let (status, output) = process::run(ox::command(args), None, Duration::from_secs(60)).unwrap();
@@ -124,4 +124,61 @@ fn copies_of_the_data_are_private_whatever_the_umask() {
     let (status, output) = process::run(shell, None, Duration::from_secs(60)).unwrap();
     assert!(status.success(), "{output}");
     assert_eq!(fs::read_to_string(home.path().join("exposed")).unwrap(), "");
+}
+
+/// Starts a server with this umask on the data directory `data` of `home`, and stops it after a write.
+fn serve_with_umask(home: &Dir, umask: &str) -> String {
+    let port = ports::free();
+    let config = home.write("zoo.cfg", &Spec::new().zoo_cfg(&home.path().join("data"), port));
+    let mut shell = platform::as_ordinary_user(Path::new("sh"));
+    shell.args(["-c", r#"umask "$1"; exec "$0" serve "$2""#]).arg(ox::binary()).arg(umask).arg(config);
+    let mut server = process::Process::start(shell, &home.path().join("log")).unwrap();
+    wait::eventually("the server serves", || fourlw::serves(port));
+    assert_eq!(Wire::connect(port, 30_000).unwrap().create(&format!("/{umask}"), b"", 0).unwrap(), 0);
+    server.stop();
+    server.log()
+}
+
+fn mode_of(path: &Path) -> u32 {
+    path.metadata().unwrap().mode() & 0o777
+}
+
+#[test]
+fn other_users_cannot_read_the_data_whatever_the_umask_and_the_earlier_modes() {
+    let home = Dir::new("data-modes");
+    let data = home.path().join("data");
+    let folders = ["version-2", "oxkeeper"].map(|name| data.join(name));
+    serve_with_umask(&home, "000");
+    assert_eq!(mode_of(&data), 0o777);
+    for folder in &folders {
+        assert_eq!(mode_of(folder), 0o770, "{folder:?}");
+        for entry in fs::read_dir(folder).unwrap().flatten() {
+            assert_eq!(mode_of(&entry.path()) & 0o007, 0, "{entry:?}");
+        }
+        fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
+    }
+    assert_eq!(mode_of(&data.join("version-2/log.1")), 0o660);
+    serve_with_umask(&home, "022");
+    assert_eq!(folders.map(|folder| mode_of(&folder)), [0o750; 2]);
+    assert_eq!(mode_of(&data), 0o777);
+}
+
+#[test]
+fn a_mode_that_cannot_be_changed_is_a_warning() {
+    need!("a data directory of another user", skip::root());
+    let mut server = ox::start(&Spec::new()).unwrap();
+    server.stop();
+    let folder = server.data_dir().join("version-2");
+    let snapshot = folder.join("snapshot.0");
+    std::os::unix::fs::chown(&folder, Some(0), None).unwrap();
+    fs::set_permissions(&folder, Permissions::from_mode(0o775)).unwrap();
+    fs::set_permissions(&snapshot, Permissions::from_mode(0o644)).unwrap();
+    // The tests' own launcher would give the directory back to the server.
+    let mut command = std::process::Command::new("setpriv");
+    command.args(["--reuid", &NOBODY.to_string(), "--regid", &NOBODY.to_string(), "--clear-groups"]);
+    command.arg(ox::binary()).arg("serve").arg(server.config());
+    let again = process::Process::start(command, &server.home().join("second-log")).unwrap();
+    wait::eventually("the server serves", || fourlw::serves(server.port()));
+    wait::eventually("the remedy is logged", || again.log().contains("chmod o-rwx"));
+    assert_eq!((mode_of(&folder), mode_of(&snapshot)), (0o775, 0o640));
 }

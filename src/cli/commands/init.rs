@@ -165,7 +165,8 @@ fn prepare(directory: &Path) -> io::Result<()> {
         ignore_not_found(fs::remove_dir_all(&database))?;
     }
     ignore_not_found(fs::remove_dir_all(directory.join(RESTORING)))?;
-    fs::create_dir_all(database)?;
+    fs::create_dir_all(directory)?;
+    RealDisk::new().create_dir_all(&database)?;
     File::open(directory)?.sync_all()
 }
 

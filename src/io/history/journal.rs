@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::thread;
@@ -18,7 +19,7 @@ use tracing::warn;
 use super::session::{SessionRecord, SessionRecords};
 use crate::disk::Disk as _;
 use crate::limits::JOURNAL_FILE_BYTES;
-use crate::os::disk::RealDisk;
+use crate::os::disk::{DATA_FILE_MODE, RealDisk};
 use crate::storage::names;
 use crate::storage::{Dirs, StorageError};
 
@@ -134,7 +135,7 @@ pub(super) fn append(folder: &Path, series: Series, lines: &[u8]) -> io::Result<
         fs::rename(&current, older)?;
     }
     crate::os::private_copy::ensure(&current)?;
-    OpenOptions::new().create(true).append(true).open(current)?.write_all(lines)
+    OpenOptions::new().create(true).append(true).mode(DATA_FILE_MODE).open(current)?.write_all(lines)
 }
 
 /// Reads the records of the sessions `ids`. Missing files and damaged lines are skipped.

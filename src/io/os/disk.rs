@@ -9,15 +9,17 @@
 //!
 //! * A [`Synced`] is created only after `fdatasync` or `fsync` has succeeded.
 //! * Once a sync has failed, every later sync through the same handle fails too.
+//! * Whatever the umask is, other users get no access to new files and directories, except through
+//!   [`RealDisk::for_configuration`].
 
 use super::append::Appender;
 use super::rlimit::{is_shortage, retry_during_shortage};
 use super::{medium, private_copy};
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, LOCK_FILE, OutOfDescriptors, Synced};
 use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;
@@ -30,17 +32,46 @@ const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 /// at each mount.
 const STABLE_INODES: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1];
 
+/// The mode of a new file with data. The umask decides about the group's access.
+pub(crate) const DATA_FILE_MODE: u32 = 0o660;
+
+/// The mode of a new directory with data.
+const DATA_DIRECTORY_MODE: u32 = 0o770;
+
+/// What new files contain, which decides who may read them.
+#[derive(Clone, Copy, Default)]
+enum Content {
+    #[default]
+    Data,
+    Configuration,
+}
+
 /// The local file system.
 #[derive(Clone, Default)]
 pub struct RealDisk {
     /// The lock files that are held. They are released when the last clone of this value is dropped.
     locks: Arc<Mutex<Vec<File>>>,
+    content: Content,
 }
 
 impl RealDisk {
     /// Creates a handle that holds no directory locks.
     pub fn new() -> RealDisk {
         RealDisk::default()
+    }
+
+    /// Creates a handle whose new files are restricted only by the umask, because other users' tools read zoo.cfg.
+    pub(crate) fn for_configuration() -> RealDisk {
+        RealDisk { content: Content::Configuration, ..RealDisk::default() }
+    }
+
+    fn write_options(&self) -> OpenOptions {
+        let mut options = OpenOptions::new();
+        options.write(true).mode(match self.content {
+            Content::Data => DATA_FILE_MODE,
+            Content::Configuration => 0o666,
+        });
+        options
     }
 }
 
@@ -86,7 +117,7 @@ impl Disk for RealDisk {
     }
 
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
-        let create = || OpenOptions::new().read(true).write(true).create_new(true).open(path);
+        let create = || self.write_options().read(true).create_new(true).open(path);
         with_path(path, retry_during_shortage(create)).map(RealFile::new)
     }
 
@@ -120,7 +151,7 @@ impl Disk for RealDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        with_path(path, std::fs::create_dir_all(path))
+        with_path(path, DirBuilder::new().recursive(true).mode(DATA_DIRECTORY_MODE).create(path))
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
@@ -160,7 +191,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, folder: &Path) -> io::Result<()> {
         let path = folder.join(LOCK_FILE);
-        let file = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+        let file = self.write_options().create(true).truncate(false).open(&path);
         // A lock file that root has copied here can be locked without permission to write it.
         let file = with_path(&path, file.or_else(|e| File::open(&path).map_err(|_| e)))?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);

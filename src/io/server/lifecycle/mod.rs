@@ -4,6 +4,7 @@
 pub(crate) mod audit;
 pub(crate) mod client_facts;
 pub(crate) mod credentials;
+pub mod data_modes;
 mod drain;
 mod jaas_file;
 pub(crate) mod memory;

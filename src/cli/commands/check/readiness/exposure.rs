@@ -2,9 +2,15 @@
 //!
 //! No action has a line to add, because scripts add those lines unread, and only the operator may grant access.
 
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
 use super::action::{Readiness, Urgency};
 use super::release::Release;
+use crate::config::Settings;
+use crate::config::finding::clip;
 use crate::config::settings::AdminSettings;
+use crate::server::lifecycle::data_modes;
 
 /// Examines a ZooKeeper that has an admin server.
 pub(super) fn check_admin_server(admin: &AdminSettings, release: Release, report: &mut Readiness) {
@@ -29,16 +35,50 @@ pub(super) fn check_admin_server(admin: &AdminSettings, release: Release, report
     }
 }
 
+/// Reports data that other users can reach today, and that the first start restricts.
+pub(super) fn check_data_modes(settings: &Settings, report: &mut Readiness) {
+    let is_searchable =
+        |path: &Path| path.metadata().is_ok_and(|file| file.permissions().mode() & 0o001 != 0);
+    let is_reachable =
+        |path: &PathBuf| path.canonicalize().is_ok_and(|path| path.ancestors().skip(1).all(is_searchable));
+    if let Some(path) = data_modes::exposed_entries(settings).into_iter().find(is_reachable) {
+        report.add(
+            "data-permissions",
+            Urgency::Advised,
+            format!("other users will lose their access to {} and the other data", clip(&path.to_string_lossy())),
+            "if a backup or monitoring job reads those files, run it as the server's user, or add it to their group",
+        );
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ConfiguredId, Settings};
+    use crate::config::ConfiguredId;
 
     fn admin_actions(admin: &AdminSettings, release: &str) -> Vec<&'static str> {
         let mut report = Readiness::default();
         check_admin_server(admin, Release::parse(release).unwrap(), &mut report);
         assert!(report.ready && report.actions.iter().all(|action| action.add.is_empty()));
         report.actions.iter().map(|action| action.id).collect()
+    }
+
+    #[test]
+    fn data_is_reported_only_if_other_users_can_reach_it() {
+        let home = tempfile::tempdir_in("/tmp").unwrap();
+        let data = home.path().join("version-2");
+        std::fs::create_dir(&data).unwrap();
+        let mut settings = Settings::default();
+        settings.storage.data_dir = home.path().to_owned();
+        settings.storage.data_log_dir = home.path().to_owned();
+        for (outer, inner, actions) in [(0o755, 0o755, 1), (0o750, 0o755, 0), (0o755, 0o750, 0)] {
+            for (path, mode) in [(home.path(), outer), (data.as_path(), inner)] {
+                std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+            }
+            let mut report = Readiness::default();
+            check_data_modes(&settings, &mut report);
+            assert_eq!(report.actions.len(), actions, "{outer:o} {inner:o}");
+        }
     }
 
     #[test]

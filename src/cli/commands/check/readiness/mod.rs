@@ -69,6 +69,7 @@ pub(super) fn assess(
         if !is_replaced {
             starts::check(settings, &mut report);
         }
+        exposure::check_data_modes(settings, &mut report);
         let member = data::Member { settings, service, release, servers, is_running: process.is_some() };
         if !is_replaced && let Some(data) = service.with_rights(|| member.load(&mut report)) {
             tree_bytes = Some(data.bytes);
