@@ -6,6 +6,7 @@ pub mod clock;
 pub mod disk;
 pub(crate) mod entropy;
 pub mod listeners;
+pub mod local_peer;
 pub mod log;
 pub(crate) mod medium;
 pub mod memory;

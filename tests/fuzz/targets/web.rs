@@ -42,7 +42,17 @@ pub mod http {
         let peer = ([127, 0, 0, 1], 40_000).into();
         let method = Method::GET;
         let body = Body::default();
-        Some(HttpRequest { method, path, query, headers, body, peer, secure: true, certificate: None })
+        Some(HttpRequest {
+            method,
+            path,
+            query,
+            headers,
+            body,
+            peer,
+            local_peer: None,
+            secure: true,
+            certificate: None,
+        })
     }
 
     pub fn decode(data: &[u8]) -> bool {

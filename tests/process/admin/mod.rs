@@ -15,6 +15,7 @@ mod growth;
 pub mod http;
 mod identity;
 mod lists;
+mod local_users;
 pub mod members;
 mod secrets;
 mod snapshots;

@@ -40,7 +40,7 @@ fn check_admin_users(loaded: &mut LoadedConfig, settings: &Settings) {
             &ConfigLocation::whole(ADMIN_SERVER),
             "",
             "unlike in ZooKeeper, commands other than ruok and monitor require authentication",
-            "set admin.serverAddress=127.0.0.1, or assign a role with admin.auth.read.<n>",
+            "assign a role with admin.auth.read.<n>, or set admin.serverAddress=127.0.0.1 for root and the server's account",
         );
     }
 }

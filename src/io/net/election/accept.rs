@@ -28,6 +28,7 @@ use super::{dial, notifications};
 use crate::limits::NAME_PATIENCE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
+use crate::os::local_peer::LocalPeer;
 use crate::peer_proto::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
 use crate::zab::dialling::Incoming;
@@ -118,11 +119,12 @@ pub(crate) async fn move_to(shared: Arc<ElectionContext>, listen: Vec<PeerAddres
 /// Performs the TLS and election handshakes on an accepted connection.
 async fn handle_connection(shared: &Arc<ElectionContext>, stream: TcpStream, from: SocketAddr) {
     notifications::set_socket_options(&stream, &shared.config);
+    let local_peer = LocalPeer::of(&stream);
     let conn = match shared.auth.encrypt_accepted(stream, from.ip()).await {
         Ok(conn) => conn,
         Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
     };
-    match timeout(shared.config.handshake_timeout, handshake(shared, conn, from)).await {
+    match timeout(shared.config.handshake_timeout, handshake(shared, conn, from, local_peer)).await {
         Ok(()) => {}
         Err(_) => {
             let why = format!(
@@ -136,7 +138,12 @@ async fn handle_connection(shared: &Arc<ElectionContext>, stream: TcpStream, fro
 
 /// Reads the initial message, authenticates the peer and validates its server id. Then keeps the connection
 /// or calls the peer back.
-async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from: SocketAddr) {
+async fn handshake(
+    shared: &Arc<ElectionContext>,
+    mut conn: PeerConnection,
+    from: SocketAddr,
+    local_peer: Option<LocalPeer>,
+) {
     let initial = loop {
         match InitialMessage::decode(&conn.read_buffer) {
             Ok(InitialDecoded::Initial(initial, used)) => {
@@ -150,7 +157,7 @@ async fn handshake(shared: &Arc<ElectionContext>, mut conn: PeerConnection, from
             }
             // A console inquiry starts with bytes that are deliberately not a valid initial message.
             Err(_) if conn.read_buffer.starts_with(inquiry::MAGIC) => {
-                return serve_inquiry(shared, conn, from).await;
+                return serve_inquiry(shared, conn, from, local_peer).await;
             }
             Err(bad) => return shared.acceptor.log.malformed(from, &bad),
         }
@@ -217,7 +224,12 @@ async fn admit(
 }
 
 /// Serves a console inquiry and logs a failure.
-async fn serve_inquiry(shared: &ElectionContext, mut conn: PeerConnection, from: SocketAddr) {
+async fn serve_inquiry(
+    shared: &ElectionContext,
+    mut conn: PeerConnection,
+    from: SocketAddr,
+    local_peer: Option<LocalPeer>,
+) {
     let Some(inquiries) = shared.inquiries.get() else {
         // Inquiries are not enabled yet. Acknowledge anyway, because the asking member would otherwise
         // conclude that this member runs a release that does not support them.
@@ -225,7 +237,7 @@ async fn serve_inquiry(shared: &ElectionContext, mut conn: PeerConnection, from:
         return;
     };
     let log = &shared.acceptor.log;
-    match inquiries.serve(conn, from, &shared.book.ensembles()).await {
+    match inquiries.serve(conn, local_peer, &shared.book.ensembles()).await {
         Ok(()) => {}
         Err(InquiryError::Refused(refusal)) => log.refused(from, &refusal),
         Err(e @ InquiryError::NoMember) => log.closed(from, &e.to_string()),

@@ -22,7 +22,6 @@
 //!   port's threads.
 
 use std::io;
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,6 +37,7 @@ use crate::limits::{INQUIRIES_AT_ONCE, INQUIRY_MS};
 use crate::net::peering::dial::{Unreachable, connect};
 use crate::net::peering::silent_addresses::AddressHistory;
 use crate::net::peering::{PeerAuth, PeerAuthStatus, PeerConnection};
+use crate::os::local_peer::LocalPeer;
 use crate::types::ServerId;
 
 /// Maximum size of an inquiry, in bytes. A larger one is rejected. The value leaves room for the identities
@@ -62,7 +62,8 @@ pub(crate) struct Protection {
     pub has_certificate: bool,
     /// The caller has authenticated by SASL.
     pub has_login: bool,
-    pub is_loopback: bool,
+    /// The caller runs on this host, as root or under this server's account.
+    pub is_trusted_account: bool,
 }
 
 /// Computes the answer to a question. It may block. `None` closes the connection without an answer.
@@ -151,11 +152,11 @@ impl Inquiries {
     pub(super) async fn serve(
         &self,
         mut conn: PeerConnection,
-        from: SocketAddr,
+        local_peer: Option<LocalPeer>,
         ensembles: &[Arc<Ensemble>],
     ) -> Result<(), InquiryError> {
         let exchange = async {
-            let protection = self.admit(&mut conn, from, ensembles).await?;
+            let protection = self.admit(&mut conn, ensembles).await?;
             let question = read_frame(&mut conn, INQUIRY_QUESTION_BYTES).await?;
             let (runtime, responder) = self.responder.get().cloned().ok_or(InquiryError::Starting)?;
             let permit = Arc::clone(&self.answering).acquire_owned().await.map_err(|_| InquiryError::Busy)?;
@@ -163,7 +164,8 @@ impl Inquiries {
                 // The permit moves into the closure, so that it stays taken even if the inquiry times out
                 // while the responder is still running.
                 let _permit = permit;
-                responder(&question, protection)
+                let is_trusted_account = local_peer.is_some_and(|peer| peer.check_trusted().is_ok());
+                responder(&question, Protection { is_trusted_account, ..protection })
             });
             let answer = answer.await.map_err(io::Error::from)?;
             let answer =
@@ -177,7 +179,6 @@ impl Inquiries {
     async fn admit(
         &self,
         conn: &mut PeerConnection,
-        from: SocketAddr,
         ensembles: &[Arc<Ensemble>],
     ) -> Result<Protection, InquiryError> {
         let (_, auth) = self.identity.get().ok_or(InquiryError::Starting)?;
@@ -194,7 +195,8 @@ impl Inquiries {
             is_encrypted: conn.stream.is_encrypted(),
             has_certificate: conn.stream.has_peer_certificate(),
             has_login: matches!(who, PeerAuthStatus::Authenticated(_)),
-            is_loopback: from.ip().is_loopback(),
+            // The lookup may block, so it is left to the thread that answers.
+            is_trusted_account: false,
         })
     }
 }

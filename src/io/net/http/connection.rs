@@ -38,6 +38,7 @@ use crate::limits::{
     HTTP_ANSWERS, HTTP_BODY_BYTES, HTTP_BODY_MS, HTTP_HEAD_BYTES, HTTP_HEADERS, HTTP_QUEUE_TIMEOUT_MS,
     HTTP_STALL_MS,
 };
+use crate::os::local_peer::LocalPeer;
 use crate::tls::X509Identity;
 
 /// Minimum size, in bytes, of a response that counts toward [`HTTP_LARGE_ANSWERS`].
@@ -83,6 +84,7 @@ impl PortContext {
 /// The client of a connection.
 struct HttpCaller {
     peer: SocketAddr,
+    local_peer: Option<LocalPeer>,
     secure: bool,
     certificate: Option<X509Identity>,
 }
@@ -92,13 +94,14 @@ struct HttpCaller {
 pub(super) async fn run<S>(
     stream: S,
     peer: SocketAddr,
+    local_peer: Option<LocalPeer>,
     tls: Option<Option<X509Identity>>,
     context: Arc<PortContext>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let pace = Arc::new(ConnectionDeadline::new(context.idle));
-    let caller = Arc::new(HttpCaller { peer, secure: tls.is_some(), certificate: tls.flatten() });
+    let caller = Arc::new(HttpCaller { peer, local_peer, secure: tls.is_some(), certificate: tls.flatten() });
     let service = {
         let pace = Arc::clone(&pace);
         service_fn(move |request| {
@@ -176,6 +179,7 @@ async fn dispatch(
         headers: head.headers,
         body,
         peer: caller.peer,
+        local_peer: caller.local_peer,
         secure: caller.secure,
         certificate: caller.certificate.clone(),
     };

@@ -19,6 +19,7 @@ use super::connection::{PortContext, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::net::sockets::{Listener, Listening};
+use crate::os::local_peer::LocalPeer;
 use crate::os::rlimit::PortClass;
 use crate::tls::ServerTls;
 use crate::tls::unify::{DetectedProtocol, detect_within};
@@ -115,6 +116,7 @@ async fn handle_connection(
 ) {
     // An error is ignored because the connection also works without this option.
     let _ = stream.set_nodelay(true);
+    let local_peer = LocalPeer::of(&stream);
     let tls = match wire {
         HttpSecurity::Plain => None,
         HttpSecurity::Tls(tls) => Some(tls),
@@ -128,9 +130,9 @@ async fn handle_connection(
             Err(_) => return,
         },
     };
-    let Some(tls) = tls else { return run(stream, peer, None, context).await };
+    let Some(tls) = tls else { return run(stream, peer, local_peer, None, context).await };
     match tls.accept(stream, peer.ip().to_canonical()).await {
-        Ok((stream, certificate)) => run(stream, peer, Some(certificate), context).await,
+        Ok((stream, certificate)) => run(stream, peer, local_peer, Some(certificate), context).await,
         Err(refusal) => {
             debug!(%peer, reason = %refusal.reason, "refused an HTTPS handshake");
             context.handler.tls_refused(peer, &refusal);

@@ -11,6 +11,7 @@ use hyper::Method;
 use hyper::header::{AsHeaderName, HeaderMap};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::os::local_peer::LocalPeer;
 use crate::tls::X509Identity;
 
 #[derive(Debug)]
@@ -24,6 +25,8 @@ pub struct HttpRequest {
     pub body: Body,
     /// The client's address, taken from the socket.
     pub peer: SocketAddr,
+    /// The connection, if it uses loopback.
+    pub local_peer: Option<LocalPeer>,
     /// Whether the request arrived over TLS.
     pub secure: bool,
     /// The identity from the client's certificate, if it presented one.

@@ -272,6 +272,7 @@ mod tests {
             headers,
             body: Body::default(),
             peer: SocketAddr::new(peer.parse().expect("an address"), 1),
+            local_peer: None,
             secure: false,
             certificate: None,
         }

@@ -118,6 +118,7 @@ mod tests {
             headers,
             body: Body::default(),
             peer: ([127, 0, 0, 1], 1).into(),
+            local_peer: None,
             secure,
             certificate: None,
         })

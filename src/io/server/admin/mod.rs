@@ -151,7 +151,8 @@ pub(crate) fn open(
         config: RedactedConfig::of(settings),
         snapshots: SnapshotCommands::new(settings),
     };
-    let whom = if open { "all users of this machine" } else { "users who have a role in admin.auth.*" };
+    let whom =
+        if open { "root and the server's own account" } else { "users who have a role in admin.auth.*" };
     info!(address = %local, commands = admin.command_url, "the admin server is open to {whom}");
     let mut tasks = vec![serve(listener, Arc::new(site)).map_err(failed)?];
     tasks.push(tokio::spawn(record_history(Arc::clone(context.metrics()))));

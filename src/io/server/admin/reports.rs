@@ -37,7 +37,7 @@ pub(crate) const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
 /// The access requirements of this member's console, which also apply to inquiries from other members.
 #[derive(Debug, Clone, Copy, Default)]
 struct Disclosure {
-    /// Whether the console listens on loopback and requires no authentication.
+    /// Whether the console listens on loopback, and requires no authentication of root and the server's account.
     is_open: bool,
     needs_https: bool,
     needs_certificate: bool,
@@ -50,9 +50,8 @@ impl Disclosure {
     /// whether this member's configuration gives the viewer a role.
     fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), WithheldReason> {
         let is_member = link.has_login || (link.has_certificate && self.certificates_name_members);
-        // An inquiry from loopback needs no authentication if the console is open, because every user of this
-        // machine can read that console anyway.
-        if !(is_member || (self.is_open && link.is_loopback)) {
+        // The accounts that can read an open console anyway need no authentication here either.
+        if !(is_member || (self.is_open && link.is_trusted_account)) {
             return Err(WithheldReason::Unauthenticated);
         }
         if self.needs_https && !(link.is_encrypted && viewer.uses_https) {
@@ -184,15 +183,15 @@ mod tests {
         let open = Disclosure { is_open: true, ..closed };
         let https = Disclosure { needs_https: true, ..closed };
         let plain = Protection::default();
-        let loopback = Protection { is_loopback: true, ..plain };
+        let own_account = Protection { is_trusted_account: true, ..plain };
         let sasl = Protection { has_login: true, ..plain };
         let tls = Protection { is_encrypted: true, has_certificate: true, ..plain };
         let viewer = Viewer { uses_https: true, ..Viewer::default() };
         for (console, link, has_role, expected) in [
-            (open, loopback, false, Ok(())),
+            (open, own_account, false, Ok(())),
             (open, tls, false, Ok(())),
             (open, plain, true, Err(WithheldReason::Unauthenticated)),
-            (closed, loopback, true, Err(WithheldReason::Unauthenticated)),
+            (closed, own_account, true, Err(WithheldReason::Unauthenticated)),
             (closed, sasl, true, Ok(())),
             (closed, tls, true, Ok(())),
             (closed, tls, false, Err(WithheldReason::NoRole)),

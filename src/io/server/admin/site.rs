@@ -2,9 +2,9 @@
 //!
 //! # Invariants
 //!
-//! * An unauthenticated client can read only health information and metrics. The exception is an *open* admin
-//!   server, which listens on loopback and has no `admin.auth.*` settings. Even there, `snapshot`, `restore`
-//!   and the console's actions require authentication.
+//! * An unauthenticated client can read only health information and metrics. The exceptions are root and the
+//!   server's own account at an *open* admin server, which listens on loopback and has no `admin.auth.*`
+//!   settings. Even there, `snapshot`, `restore` and the console's actions require authentication.
 //! * A request that changes something is refused if a page of another site may have made the browser send it.
 //! * Every request that changes something is audited, whether it is executed or denied.
 //! * The client's address is always taken from the socket, never from a header.
@@ -35,9 +35,13 @@ use crate::error::Code;
 use crate::limits::CONSOLE_NAME_CHARS;
 use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, TransferMode, header};
 use crate::os::clock;
+use crate::os::local_peer::UntrustedPeer;
 use crate::server::auth::penalties::Penalties;
 use crate::types::ServerId;
 use crate::types::text::escape;
+
+/// ZooKeeper's text for a request without credentials.
+const AUTH_INFO_MISSING: &str = "Auth info is missing for the command";
 
 /// The request handler of the admin server.
 pub(crate) struct AdminSite {
@@ -50,8 +54,8 @@ pub(crate) struct AdminSite {
     pub wrong_passwords: Penalties<(IpAddr, String)>,
     /// The value of `admin.commandURL`, without a trailing slash.
     pub commands: String,
-    /// Whether most requests are allowed without authentication. This is the case if the port is bound to
-    /// loopback and `admin.auth.*` is not configured. It ends when a reload assigns a role.
+    /// Whether root and the server's own account may make most requests without authentication. This is the case
+    /// if the port is bound to loopback and `admin.auth.*` is not configured. It ends when a reload assigns a role.
     pub open: bool,
     /// The host that the admin server is configured to listen on.
     pub host: String,
@@ -185,7 +189,13 @@ impl AdminSite {
         }
         self.check_not_barred(asked, route, known)?;
         if self.is_open() && !needs_login {
-            return Ok(());
+            match asked.local_peer.map_or(Err(UntrustedPeer::NotFound), |peer| peer.check_trusted()) {
+                Ok(()) => return Ok(()),
+                Err(why) if known.is_none() => {
+                    return Err(Box::new(self.untrusted_account(asked, route, &why)));
+                }
+                Err(_) => {}
+            }
         }
         let Some(known) = known else { return Err(Box::new(self.unauthenticated(asked, route, None))) };
         let role = known.role;
@@ -240,6 +250,17 @@ impl AdminSite {
         Err(Box::new(refuse(status, route, why)))
     }
 
+    /// Builds the reply of an open admin server to a request of another local user that has no credentials.
+    fn untrusted_account(&self, asked: &HttpRequest, route: &Route<'_>, why: &UntrustedPeer) -> Reply {
+        let needed = AdminSite::required_role(route);
+        let text =
+            format!("{AUTH_INFO_MISSING}. Only root and the server's account need no login, but {why}");
+        if needed > AdminRole::Read {
+            self.audit_denial(asked, None, route, &text);
+        }
+        self.challenge(asked, route, &format!("{text}. {}", self.advice(needed, None)))
+    }
+
     /// Builds the 401 reply to a request whose credentials are missing (`refusal` is `None`) or were refused.
     fn unauthenticated(
         &self,
@@ -248,7 +269,7 @@ impl AdminSite {
         refusal: Option<&AuthRefusal>,
     ) -> Reply {
         let text = match refusal {
-            None => "Auth info is missing for the command",
+            None => AUTH_INFO_MISSING,
             Some(refusal) => {
                 let cause = refusal.reason.cause();
                 let detail = escape(&refusal.detail).into_owned();

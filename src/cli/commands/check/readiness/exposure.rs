@@ -2,6 +2,7 @@
 //!
 //! No action has a line to add, because scripts add those lines unread, and only the operator may grant access.
 
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -14,14 +15,22 @@ use crate::server::lifecycle::data_modes;
 
 /// Examines a ZooKeeper that has an admin server.
 pub(super) fn check_admin_server(admin: &AdminSettings, release: Release, report: &mut Readiness) {
-    let is_local = admin.server_address.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_loopback());
-    if !admin.auth.is_configured && !is_local {
-        report.add(
-            "admin-access",
-            Urgency::Advised,
-            "admin commands other than ruok and monitor will need a role",
-            "if scripts use them, give those credentials as admin.md describes, or set admin.serverAddress=127.0.0.1",
-        );
+    let address = &admin.server_address;
+    let is_local = address == "localhost" || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+    if !admin.auth.is_configured {
+        let (problem, remedy) = match is_local {
+            true => (
+                "admin commands other than ruok and monitor will need a role, except for root and the server's account",
+                "if scripts of other users need them, add admin.auth.read.1=digest:USER:HASH as admin.md describes; \
+                 the first role also ends root's access without a login",
+            ),
+            false => (
+                "admin commands other than ruok and monitor will need a role",
+                "if scripts use them, add admin.auth.read.1=digest:USER:HASH as admin.md describes, or set \
+                 admin.serverAddress=127.0.0.1 for local scripts of root and the server's account",
+            ),
+        };
+        report.add("admin-access", Urgency::Advised, problem, remedy);
     }
     let offers_snapshots =
         release.has_snapshot_commands() && (admin.snapshot_enabled || admin.restore_enabled);
@@ -79,6 +88,12 @@ mod tests {
             check_data_modes(&settings, &mut report);
             assert_eq!(report.actions.len(), actions, "{outer:o} {inner:o}");
         }
+    }
+
+    #[test]
+    fn an_admin_server_on_loopback_is_reported_too() {
+        let admin = AdminSettings { server_address: "127.0.0.1".to_owned(), ..Settings::default().admin };
+        assert_eq!(admin_actions(&admin, "3.6.3"), ["admin-access"]);
     }
 
     #[test]
