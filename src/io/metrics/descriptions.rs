@@ -87,7 +87,7 @@ own_rows! {
          larger than `jute.maxbuffer` (`request_size`), and of Kerberos tickets that the keytab could not decrypt (`keytab`).";
     "oxkeeper_turned_away_addresses" "gauge" "cause" "Number of client addresses that `oxkeeper_turned_away` has counted in the last \
          5 minutes. Above 64, it is a lower bound.";
-    "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service principal and key version of the ticket. \
+    "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service name and key version of the ticket. \
          When the count of an old key stops growing, that key can be removed from the keytab.";
     "oxkeeper_client_clock_skew_ms" "gauge" "furthest" "Largest clock skew among the clients that authenticated in the last 15 minutes, in milliseconds. The value is positive \
          for the label `ahead` and negative for the label `behind`.";

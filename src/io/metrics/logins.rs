@@ -32,7 +32,7 @@ pub(crate) const DIGEST_MD5_WITHOUT_TLS: &str = "oxkeeper_digest_md5_without_tls
 pub(crate) const WITHOUT_LOGIN: &str = "oxkeeper_sessions_without_login";
 /// The counter of Kerberos authentications by keytab key.
 ///
-/// The label `key` holds the service principal and the key version number for which the ticket was issued.
+/// The label `key` holds the first component of the service principal, and the key version number for which the ticket was issued.
 /// When the count of an old key stops growing, that key can be removed from the keytab.
 pub(crate) const KEYS: &str = "oxkeeper_logins_by_key";
 /// The gauge of the largest clock skew among authenticated clients, in milliseconds. The label `furthest` is
@@ -53,6 +53,11 @@ pub struct LoginCounts {
     without_login: AtomicU64,
 }
 
+/// Returns the part of a principal that a metric may show without a login: `hbase` for `hbase/host@REALM`.
+pub(crate) fn first_component(principal: &str) -> &str {
+    principal.split_once(['/', '@']).map_or(principal, |(first, _)| first)
+}
+
 fn minute(at: Instant) -> u64 {
     at.millis() / 60_000
 }
@@ -70,7 +75,7 @@ impl LoginCounts {
 
     /// Counts a Kerberos ticket that was issued for key version `kvno` of the principal `service`.
     pub(crate) fn key(&self, service: &str, kvno: u32) {
-        self.keys.add(&format!("{service} kvno {kvno}"), 1);
+        self.keys.add(&format!("{} kvno {kvno}", first_component(service)), 1);
     }
 
     /// Counts a DIGEST-MD5 authentication without TLS. Returns whether it was the first, so that the caller

@@ -57,6 +57,14 @@ To export metrics to Prometheus, set
 To serve them over TLS, set `metricsProvider.httpsPort`. That port requires a client certificate unless
 `metricsProvider.ssl.need.client.auth=false`.
 
+A scrape without a client certificate gets shortened labels, and `oxkeeper top` and `oxkeeper du` show the details:
+
+- A znode below the top level is named only if a client without a login may list all its ancestors below `/`. ACLs, policies
+  and required authentication all count. Otherwise its requests are counted under its top-level znode, and its size is
+  reported for a path such as `/hbase/*`.
+- A principal is reduced to its first component, such as `hbase`. If several principals of the keytab share that component,
+  the metrics describe the oldest of their current keys.
+
 The four-letter word `mntr` prints ZooKeeper's metrics from the same data.
 
 The quantiles in a Prometheus scrape cover roughly the last {minutes} minutes. Counts, sums and the quantiles in `mntr` cover the

@@ -21,10 +21,8 @@ use super::steps::{self, Step};
 use super::table::Metrics;
 use super::top::truncate;
 use crate::control::problem::ProblemKind;
-use crate::limits::{TOP_PRINTED, TOP_TEXT};
-use crate::os::clock;
+use crate::limits::TOP_TEXT;
 use crate::types::Subtree;
-use crate::types::load::{Load, LoadTable};
 use crate::types::process::ProcessStats;
 use crate::types::usage::{LargeZnode, LargeZnodes};
 
@@ -35,6 +33,10 @@ const KEYTAB_PRINTED: usize = 16;
 /// The state that the server collects for one scrape, in addition to ZooKeeper's gauges.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ServerFacts {
+    /// The busiest clients, each with its number of recent requests.
+    pub top_principals: Vec<(String, u64)>,
+    /// The busiest subtrees, each with its number of recent requests.
+    pub top_prefixes: Vec<(String, u64)>,
     /// The name of each TLS port with the seconds until its certificate expires. The value is negative if it
     /// has expired.
     pub certificates: Vec<(&'static str, i64)>,
@@ -113,14 +115,13 @@ pub(crate) struct JvmAliasFigures {
 
 /// Builds all metric families of this module. Families without samples are omitted.
 pub(super) fn families(metrics: &Metrics, beyond: &ServerFacts) -> Vec<MetricFamily> {
-    let traffic = metrics.traffic.report(clock::mono());
     let mut all = vec![
         stage_family(metrics),
         step_family(steps::NAME, |step| metrics.steps.longest(step)),
         step_family(steps::CPU_NAME, |step| metrics.steps.longest_cpu(step)),
         slow_family(metrics),
-        top_family("oxkeeper_top_principals", "principal", &traffic.principals),
-        top_family("oxkeeper_top_prefixes", "prefix", &traffic.subtrees),
+        top_family("oxkeeper_top_principals", "principal", &beyond.top_principals),
+        top_family("oxkeeper_top_prefixes", "prefix", &beyond.top_prefixes),
     ];
     let of = |name: &'static str, samples: Vec<Metric>| family(name, MetricType::GAUGE, samples);
     let expiry = beyond.certificates.iter().map(|(port, left)| labelled("port", port, *left as f64));
@@ -238,9 +239,8 @@ fn slow_family(metrics: &Metrics) -> MetricFamily {
     family(slow::NAME, MetricType::COUNTER, samples.collect())
 }
 
-fn top_family(name: &str, by: &str, table: &LoadTable) -> MetricFamily {
-    let rows = table.highest(&[|load: &Load| load.requests], TOP_PRINTED);
-    let samples = rows.into_iter().map(|(key, load)| labelled(by, key, load.requests as f64));
+fn top_family(name: &str, by: &str, rows: &[(String, u64)]) -> MetricFamily {
+    let samples = rows.iter().map(|(key, requests)| labelled(by, key, *requests as f64));
     family(name, MetricType::GAUGE, samples.collect())
 }
 
@@ -300,11 +300,14 @@ mod tests {
     use super::super::oxkeeper::OxkeeperMetrics;
     use super::super::table::Provider;
     use super::*;
+    use crate::os::clock;
     use crate::types::Usage;
     use std::collections::BTreeSet;
 
     fn sample_facts() -> ServerFacts {
         ServerFacts {
+            top_principals: vec![("hbase/x@R".to_owned(), 320)],
+            top_prefixes: vec![("/hbase/rs".to_owned(), 320)],
             certificates: vec![("client", -5)],
             keytab: vec![KeytabKey {
                 principal: "zookeeper/a@R\"X".to_owned(),
@@ -347,8 +350,6 @@ mod tests {
             steps::StepStart::new(clock::mono()),
             Duration::from_micros(2500),
         );
-        let load = Load { requests: 320, ..Load::default() };
-        metrics.traffic.record("hbase/x@R", "::1", "/hbase/rs/a", &load, clock::mono());
         metrics.slow.add(super::super::SlowOperation {
             at_ms: 0,
             session: 1,

@@ -10,7 +10,7 @@ use oxkeeper_core::proto::OpCode;
 use super::lab::{Lab, Recording, group};
 use crate::support::dirs::Dir;
 use crate::support::ensemble::Security;
-use crate::support::ensemble::site::{REALM, USER};
+use crate::support::ensemble::site::USER;
 use crate::support::kdc::shift_clock;
 use crate::support::pki::{Authority, Pki};
 use crate::support::secrets::{install, make_private};
@@ -127,8 +127,8 @@ pub fn a_key_gets_old() -> Recording {
     lab.group.lines.push("kerberos.keytab.maxAgeDays=10".to_owned());
     lab.restart(1);
     lab.record(1);
-    let series = format!("oxkeeper_keytab_expiry_seconds{{principal=\"zookeeper/localhost@{REALM}\"}}");
-    lab.record_altered(1, &[(&series, -60.0)]);
+    let series = "oxkeeper_keytab_expiry_seconds{principal=\"zookeeper\"}";
+    lab.record_altered(1, &[(series, -60.0)]);
     *lab.group.lines.last_mut().unwrap() = "kerberos.keytab.maxAgeDays=90".to_owned();
     lab.restart(1);
     lab.clears_within(0)

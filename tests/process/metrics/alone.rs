@@ -3,6 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use oxkeeper::client::{Blocking, ClientConfig};
+use oxkeeper_core::types::{Acl, CreateMode, Id, perms};
+
 use super::{PROVIDER, ask, families, get, raw, value};
 use crate::need;
 use crate::support::java;
@@ -140,4 +143,40 @@ fn exceeded_quotas_are_logged_and_refusals_counted() {
     let refused = |top| value(&page, &format!("quota_exceeded_error_per_namespace{{key=\"{top}\"}}"));
     assert_eq!((refused("soft"), refused("hard")), (None, Some(1.0)));
     assert_eq!(value(&page, "oxkeeper_decisions{operation=\"create\",result=\"denied\"}"), Some(1.0));
+}
+
+#[test]
+fn labels_name_no_znode_that_a_client_without_a_login_cannot_list() {
+    let policy = ["policy.p.path=/policy", "policy.p.all=ip:127.0.0.1"];
+    let required = ["enforce.auth.enabled=true", "enforce.auth.schemes=digest"];
+    for (lines, open_prefix, largest) in
+        [(policy, "/open/shown", "/open/shown/*"), (required, "/open", "/open/*")]
+    {
+        let (server, port) = start(Kind::Oxkeeper, &lines).unwrap();
+        let session = Blocking::connect(ClientConfig::new(&server.address()).unwrap()).unwrap().0;
+        session.wait(session.client().add_auth("digest", b"owner:pw")).unwrap();
+        let own = || Acl { perms: perms::ALL, id: Id::new("auth", "") };
+        for (path, acl, bytes) in [
+            ("/closed", own(), 0),
+            ("/closed/hidden", Acl::open(), 0),
+            ("/policy", Acl::open(), 0),
+            ("/policy/hidden", Acl::open(), 0),
+            ("/open", Acl::open(), 0),
+            ("/open/shown", own(), 0),
+            ("/open/shown/hidden", Acl::open(), 10_000),
+        ] {
+            let data = vec![0; bytes];
+            session.wait(session.client().create(path, Some(&data), &[acl], CreateMode::Persistent)).unwrap();
+        }
+        let text = get(port, "/metrics").unwrap();
+        assert!(!text.contains("hidden"), "{text}");
+        for (series, expected) in [
+            ("oxkeeper_top_prefixes{prefix=\"/closed\"}".to_owned(), 2.0),
+            ("oxkeeper_top_prefixes{prefix=\"/policy\"}".to_owned(), 2.0),
+            (format!("oxkeeper_top_prefixes{{prefix=\"{open_prefix}\"}}"), 2.0),
+            (format!("oxkeeper_largest_data_bytes{{path=\"{largest}\"}}"), 10_000.0),
+        ] {
+            assert!(value(&text, &series).is_some_and(|found| found >= expected), "{series} in {text}");
+        }
+    }
 }

@@ -6,6 +6,7 @@
 //!   znodes, but not with the size of the tree.
 //! * The keytab is read at most once every [`KEYTAB_CACHE_MS`], and no key material is retained.
 
+mod labels;
 pub(crate) mod port;
 
 use std::path::PathBuf;
@@ -30,6 +31,7 @@ use crate::server::fair_share::FairShare;
 use crate::server::fair_share::meter::ActiveLimit;
 use crate::tree::UsageScan;
 use crate::types::{Instant, Subtree};
+use labels::{Audience, Labels};
 
 /// How long the contents of the keytab are cached for metrics, in milliseconds. Scrapes are much more
 /// frequent than key changes.
@@ -78,31 +80,36 @@ impl Scraper {
     }
 
     /// Returns all metrics in the Prometheus text format.
-    pub(crate) fn text(&self) -> String {
+    fn text(&self, audience: Audience) -> String {
         let gauges = gauges(&self.monitor);
-        let beyond = self.server_facts();
+        let beyond = self.server_facts(audience);
         self.window.lock().exposition(self.monitor.metrics(), &gauges, &beyond, clock::mono())
     }
 
     /// Collects the values that are exported in addition to the gauges, such as certificate expiry and disk
     /// space.
-    pub(crate) fn server_facts(&self) -> ServerFacts {
+    fn server_facts(&self, audience: Audience) -> ServerFacts {
         let seconds = clock::now().wall_ms / 1000;
         let serving = self.monitor.state().serving();
         let mode = self.monitor.state().mode();
         let last_backup = *self.metrics().last_backup.lock();
+        let labels = Labels::new(audience, serving.map(|serving| &*serving.shared));
+        let traffic = self.metrics().traffic.report(clock::mono());
+        let large = serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default();
         ServerFacts {
+            top_principals: labels.busiest_principals(&traffic.principals),
+            top_prefixes: labels.busiest_prefixes(&traffic.subtrees),
             certificates: {
                 let ends = self.monitor.keys().certificate_expiries().into_iter();
                 ends.map(|(port, end)| (port, end - seconds)).collect()
             },
-            keytab: self.keytab_keys(seconds),
+            keytab: labels.keytab_keys(self.keytab_keys(seconds)),
             disks: self.disks(),
             backup_age: last_backup.age_seconds(clock::wall_ms()),
             connection_limits: self.connection_limits(),
             world_writable: serving.map(|serving| serving.shared.store().tree.world_writable()),
             subtrees: serving.map(|serving| subtrees(&serving.shared)).unwrap_or_default(),
-            large: serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default(),
+            large: labels.large_znodes(large),
             max_buffer: self.monitor.facts().max_buffer,
             limits: limits(self.monitor.admission().fair_share()),
             problems: super::problems::kinds(&self.monitor),
@@ -238,7 +245,7 @@ mod tests {
     fn a_member_that_is_still_loading_its_data_is_not_reported_as_standalone() {
         let mut settings = Settings::default();
         settings.quorum.standalone_enabled = false;
-        let text = scraper(&settings).text();
+        let text = scraper(&settings).text(Audience::Anonymous);
         assert!(text.lines().any(|line| line == "oxkeeper_mode{mode=\"read-only\"} 1"), "{text}");
     }
 
@@ -250,7 +257,7 @@ mod tests {
         settings.storage.data_log_dir = home.path().join("none");
         settings.metrics.jvm_aliases = true;
         let scraper = scraper(&settings);
-        let text = scraper.text();
+        let text = scraper.text(Audience::Anonymous);
         for line in ["oxkeeper_serving 0", "oxkeeper_audit_enabled 0", "oxkeeper_mode{mode=\"standalone\"} 1"]
         {
             assert!(text.lines().any(|l| l == line), "{line}");

@@ -14,6 +14,7 @@ use flate2::write::GzEncoder;
 use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
+use super::labels::Audience;
 use super::{Scraper, filter_samples};
 use crate::auth::sasl::AuthRefusal;
 use crate::config::Settings;
@@ -167,7 +168,10 @@ impl HttpHandler for Scraper {
             .filter(|(name, _)| name == "name[]")
             .map(|(_, value)| value.as_str())
             .collect();
-        let text = if names.is_empty() { self.text() } else { filter_samples(&self.text(), &names) };
+        let audience =
+            if asked.certificate.is_some() { Audience::Authenticated } else { Audience::Anonymous };
+        let all = self.text(audience);
+        let text = if names.is_empty() { all } else { filter_samples(&all, &names) };
         let packed = accepts_gzip(asked.header(header::ACCEPT_ENCODING)).then(|| gzip(&text)).flatten();
         match packed {
             Some(bytes) => Reply::new(StatusCode::OK, FORMAT, ReplyBody::Bytes(bytes.into()))
