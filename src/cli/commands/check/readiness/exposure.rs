@@ -7,14 +7,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::action::{Readiness, Urgency};
-use super::release::Release;
 use crate::config::Settings;
 use crate::config::finding::clip;
 use crate::config::settings::AdminSettings;
 use crate::server::lifecycle::data_modes;
 
 /// Examines a ZooKeeper that has an admin server.
-pub(super) fn check_admin_server(admin: &AdminSettings, release: Release, report: &mut Readiness) {
+pub(super) fn check_admin_server(admin: &AdminSettings, has_snapshot_commands: bool, report: &mut Readiness) {
     let address = &admin.server_address;
     let is_local = address == "localhost" || address.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
     if !admin.auth.is_configured {
@@ -32,8 +31,7 @@ pub(super) fn check_admin_server(admin: &AdminSettings, release: Release, report
         };
         report.add("admin-access", Urgency::Advised, problem, remedy);
     }
-    let offers_snapshots =
-        release.has_snapshot_commands() && (admin.snapshot_enabled || admin.restore_enabled);
+    let offers_snapshots = has_snapshot_commands && (admin.snapshot_enabled || admin.restore_enabled);
     if offers_snapshots && admin.auth.restorers.is_empty() {
         report.add(
             "admin-snapshots",
@@ -65,9 +63,9 @@ mod tests {
     use super::*;
     use crate::config::ConfiguredId;
 
-    fn admin_actions(admin: &AdminSettings, release: &str) -> Vec<&'static str> {
+    fn admin_actions(admin: &AdminSettings, has_snapshot_commands: bool) -> Vec<&'static str> {
         let mut report = Readiness::default();
-        check_admin_server(admin, Release::parse(release).unwrap(), &mut report);
+        check_admin_server(admin, has_snapshot_commands, &mut report);
         assert!(report.ready && report.actions.iter().all(|action| action.add.is_empty()));
         report.actions.iter().map(|action| action.id).collect()
     }
@@ -93,16 +91,16 @@ mod tests {
     #[test]
     fn an_admin_server_on_loopback_is_reported_too() {
         let admin = AdminSettings { server_address: "127.0.0.1".to_owned(), ..Settings::default().admin };
-        assert_eq!(admin_actions(&admin, "3.6.3"), ["admin-access"]);
+        assert_eq!(admin_actions(&admin, false), ["admin-access"]);
     }
 
     #[test]
     fn snapshots_are_reported_for_releases_that_have_them_until_the_role_is_assigned() {
         let mut admin = Settings::default().admin;
         admin.auth.is_configured = true;
-        assert!(admin_actions(&admin, "3.8.6").is_empty());
-        assert_eq!(admin_actions(&admin, "3.9.0"), ["admin-snapshots"]);
+        assert!(admin_actions(&admin, false).is_empty());
+        assert_eq!(admin_actions(&admin, true), ["admin-snapshots"]);
         admin.auth.restorers.push(ConfiguredId::parse("sasl:backup"));
-        assert!(admin_actions(&admin, "3.9.0").is_empty());
+        assert!(admin_actions(&admin, true).is_empty());
     }
 }

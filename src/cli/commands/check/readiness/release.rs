@@ -62,7 +62,7 @@ impl Release {
     }
 
     /// Vendors append their own numbers, as in `3.4.6.2.6.5.0-292` and `3.6.3-h0.cbu.mrs.321.r11`.
-    pub(super) fn parse(text: &str) -> Option<Release> {
+    fn parse(text: &str) -> Option<Release> {
         let mut numbers = text.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse().ok());
         Some(Release(numbers.next()??, numbers.next()??, numbers.next()??))
     }
@@ -165,10 +165,6 @@ impl Release {
         }
     }
 
-    pub(super) fn has_snapshot_commands(self) -> bool {
-        self >= Release(3, 9, 0)
-    }
-
     fn check_admin_server(self, settings: &Settings, process: Option<&JavaProcess>, report: &mut Readiness) {
         let admin = &settings.admin;
         let key = keys::ADMIN_ENABLE_SERVER.entry();
@@ -182,7 +178,8 @@ impl Release {
         };
         let has_flag = process.is_some_and(|process| process.properties.contains_key(key.property));
         if has_server {
-            super::exposure::check_admin_server(admin, self, report);
+            let has_snapshot_commands = self >= Release(3, 9, 0);
+            super::exposure::check_admin_server(admin, has_snapshot_commands, report);
         } else if !has_flag && !admin.address_is_explicit && !is_set(settings, key) {
             let problem = format!(
                 "this ZooKeeper leaves port {} to other programs, such as Ambari's server, but Oxkeeper would take it",
@@ -251,6 +248,7 @@ mod tests {
             ["four-letter-words", "admin-port", "monitoring-fields"]
         );
         assert_eq!(ids(Release(3, 6, 3), &settings), ["admin-access"]);
+        assert_eq!(ids(Release(3, 9, 0), &settings), ["admin-access", "admin-snapshots"]);
         settings.admin.enable_server = false;
         assert!(ids(Release(3, 6, 3), &settings).is_empty());
         settings.auth.enforce_auth_enabled = true;
