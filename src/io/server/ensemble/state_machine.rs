@@ -62,13 +62,17 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
         match &done {
             // Not fatal: the member resynchronizes from scratch instead.
             DiskDone::NotTruncated(why) => warn!("{why}"),
-            DiskDone::Preserved(path) | DiskDone::FilesKept(path) | DiskDone::FilesCopiedOrKept(path) => {
-                warn!(
-                    "the leader may lack writes that this member had; a copy is in {}: compare it with \
-                     oxkeeper diff",
-                    path.display()
-                )
-            }
+            DiskDone::Preserved(path) => warn!(
+                "the leader may lack writes that this member had; a copy is in {}: compare it with \
+                 oxkeeper diff",
+                path.display()
+            ),
+            // Files are moved only when a snapshot replaces them, which can still fail.
+            DiskDone::FilesKept(path) | DiskDone::FilesCopiedOrKept(path) => warn!(
+                "the leader may lack writes that this member had, so its old data will be kept in {}: once \
+                 the member serves, compare that with oxkeeper diff",
+                path.display()
+            ),
             DiskDone::HistoryCopied(Ok(path)) | DiskDone::TailSaved(Ok(path)) => {
                 info!(
                     "the leader's history may replace some local transactions; a copy of them is in {}",
