@@ -7,6 +7,7 @@
 //! * There are no import cycles between the modules of a crate, or between the files of a module.
 //! * The parts of `server` import each other only in the order of `SERVER_PARTS`.
 //! * A command does not import another one.
+//! * A function or constant is public only if another crate or a test program names it.
 //! * Backup and recovery do not print.
 //! * Only the disk implementations construct `Synced`, the proof that a sync has completed.
 
@@ -368,6 +369,44 @@ fn make_test_runs_every_test_program() {
     let programs: Vec<PathBuf> = entries.filter(is_program).collect();
     let found: BTreeSet<&str> = programs.iter().filter_map(|path| path.file_stem()?.to_str()).collect();
     assert_eq!(named, found);
+}
+
+/// The compiler does not report a public item that nobody uses. Types are not checked, because a signature can make
+/// them public.
+#[test]
+fn public_functions_and_constants_are_named_outside_their_crate() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut files = vec![root.join("src/cli/main.rs")];
+    collect_rust_files(&root.join("tests"), &mut files);
+    let mut names = BTreeSet::new();
+    let mut problems = Vec::new();
+    for name in CRATES.into_iter().rev() {
+        for file in files.drain(..) {
+            let text = fs::read_to_string(file).expect("a source file");
+            let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
+            names.extend(code.flat_map(identifiers).map(str::to_owned));
+        }
+        for line in lines(name) {
+            if public_value(&line.text).is_some_and(|item| !names.contains(item)) {
+                problems.push(format!("{}:{}: make this pub(crate)", line.file.display(), line.number));
+            }
+        }
+        collect_rust_files(&root.join("src").join(name), &mut files);
+    }
+    assert_no_problems(&problems);
+}
+
+fn identifiers(code: &str) -> impl Iterator<Item = &str> {
+    code.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty())
+}
+
+/// Returns the name of the function or constant, if the line declares a public one.
+fn public_value(line: &str) -> Option<&str> {
+    let is_keyword = |word: &&str| ["fn", "const", "async", "static"].contains(word);
+    let declaration = line.trim_start().strip_prefix("pub ").filter(|rest| !rest.contains('$'))?;
+    let mut words = identifiers(declaration);
+    words.next().filter(is_keyword)?;
+    words.find(|word| !is_keyword(word))
 }
 
 #[test]
