@@ -43,7 +43,7 @@ const DATA_DIRECTORY_MODE: u32 = 0o770;
 enum Content {
     #[default]
     Data,
-    Configuration,
+    Configuration { mode: u32 },
 }
 
 /// The local file system.
@@ -60,16 +60,18 @@ impl RealDisk {
         RealDisk::default()
     }
 
-    /// Creates a handle whose new files are restricted only by the umask, because other users' tools read zoo.cfg.
-    pub(crate) fn for_configuration() -> RealDisk {
-        RealDisk { content: Content::Configuration, ..RealDisk::default() }
+    /// Creates a handle whose new files are no more accessible than `zoo_cfg`. Other users' tools may read that file,
+    /// but a site that keeps passwords in it has restricted it.
+    pub(crate) fn for_configuration(zoo_cfg: &Path) -> RealDisk {
+        let mode = std::fs::metadata(zoo_cfg).map_or(DATA_FILE_MODE, |file| file.mode() & 0o066 | 0o600);
+        RealDisk { content: Content::Configuration { mode }, ..RealDisk::default() }
     }
 
     fn write_options(&self) -> OpenOptions {
         let mut options = OpenOptions::new();
         options.write(true).mode(match self.content {
             Content::Data => DATA_FILE_MODE,
-            Content::Configuration => 0o666,
+            Content::Configuration { mode } => mode,
         });
         options
     }
@@ -362,6 +364,20 @@ mod tests {
     fn errors_name_the_file() {
         let text = RealDisk::new().open_read(Path::new("/nonexistent/x")).err().unwrap().to_string();
         assert!(text.starts_with("/nonexistent/x: "), "{text}");
+    }
+
+    #[test]
+    fn a_rewritten_configuration_is_no_more_accessible_than_before() {
+        use std::os::unix::fs::PermissionsExt as _;
+        let dir = tempfile::tempdir().unwrap();
+        let zoo_cfg = dir.path().join("zoo.cfg");
+        std::fs::write(&zoo_cfg, "").unwrap();
+        let mode = || zoo_cfg.metadata().unwrap().mode() & 0o777;
+        for expected in [mode(), 0o600] {
+            std::fs::set_permissions(&zoo_cfg, std::fs::Permissions::from_mode(expected)).unwrap();
+            let _synced = RealDisk::for_configuration(&zoo_cfg).replace(&zoo_cfg, b"tickTime=1").unwrap();
+            assert_eq!(mode(), expected);
+        }
     }
 
     #[test]
