@@ -83,7 +83,7 @@ pub struct MemberFiles<D: Disk> {
 
 impl<D: Disk> MemberFiles<D> {
     /// Returns the condition of the files, which determines whether the member may vote.
-    pub fn integrity(&self) -> Integrity {
+    pub(crate) fn integrity(&self) -> Integrity {
         match (self.start.storage.database(), &self.damage) {
             (Database::Missing, Some(_)) => Integrity::Damaged,
             (Database::Missing, None) => Integrity::Missing,

@@ -34,7 +34,7 @@ pub(crate) use evidence::{Readability, ReadableHistory};
 pub(crate) use relation::{Comparison, Relation};
 pub(crate) use summary::Doubt;
 pub use summary::{Conflict, ConflictKind, HistorySummary};
-pub use tracker::LineageTracker;
+pub(crate) use tracker::LineageTracker;
 pub(crate) use tracker::SeenChanges;
 
 use crate::jute::Reader;

@@ -255,7 +255,7 @@ fn disk_stall_timeout(settings: &Settings) -> Duration {
 
 /// The condition in which recovery found a member's files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Integrity {
+pub(crate) enum Integrity {
     /// There is no sign of data loss. The database may be empty.
     Intact,
     /// Recovery cut off the end of the log, and this member may already have acknowledged the removed

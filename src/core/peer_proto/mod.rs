@@ -21,14 +21,15 @@ mod ping;
 mod probe;
 
 pub use error::BadPacket;
+pub use heartbeat::Heartbeat;
+pub(crate) use heartbeat::HistoryPosition;
 pub(crate) use heartbeat::{Evidence, OtherSite, ReplicationLag, Stamp};
-pub use heartbeat::{Heartbeat, HistoryPosition};
 pub use initial::{ElectionAddress, InitialDecoded, InitialMessage, InitialProtocol};
 pub use notification::{Notification, PeerState};
-pub use packet::{
-    Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, SessionMove, Touch,
-};
+pub(crate) use packet::SessionMove;
+pub use packet::{Activation, ForwardedRequest, LearnerInfo, Packet, PacketKind, Revalidation, Touch};
 pub(crate) use ping::LeaderReport;
 pub use ping::PingRound;
 pub use ping::{KEEP_ALIVE, Ping, Pong};
-pub use probe::{Opinion, Probe, Stance, Trust};
+pub(crate) use probe::{Opinion, Stance};
+pub use probe::{Probe, Trust};

@@ -335,7 +335,7 @@ pub const fn on(_: &str) -> bool {
 /// Returns whether any mutant is enabled, which is never the case without the `mutants` feature.
 #[cfg(not(any(test, feature = "mutants")))]
 #[inline(always)]
-pub const fn is_any_on() -> bool {
+pub(crate) const fn is_any_on() -> bool {
     false
 }
 

@@ -55,7 +55,7 @@ pub mod leader;
 pub mod learner;
 pub(crate) mod membership;
 mod peers;
-pub mod pre_vote;
+pub(crate) mod pre_vote;
 mod proposal;
 pub mod quorum;
 mod responses;

@@ -7,8 +7,8 @@
 use jiff::tz::Offset;
 
 use super::layout::{Layout, UTC_OFFSET};
-use crate::types::java::java_iso8601;
 use crate::types::Zxid;
+use crate::types::java::java_iso8601;
 
 /// Parses the form that [`Zxid`] displays.
 pub(super) fn parse_zxid(text: &str) -> Option<Zxid> {

@@ -154,12 +154,12 @@ macro_rules! metrics {
             }
 
             /// Returns all keyed counters with their names.
-            pub fn counter_sets(&self) -> Vec<(&'static str, &CounterSet)> {
+            pub(crate) fn counter_sets(&self) -> Vec<(&'static str, &CounterSet)> {
                 vec![$((stringify!($counters), &self.$counters),)*]
             }
 
             /// Returns all summaries with their names, starting with the basic ones.
-            pub fn summaries(&self) -> Vec<(&'static str, &Summary)> {
+            pub(crate) fn summaries(&self) -> Vec<(&'static str, &Summary)> {
                 vec![
                     $((stringify!($basic), &self.$basic),)*
                     $((stringify!($advanced), &self.$advanced),)*
@@ -167,7 +167,7 @@ macro_rules! metrics {
             }
 
             /// Returns all keyed summaries with their names, starting with the basic ones.
-            pub fn summary_sets(&self) -> Vec<(&'static str, &SummarySet)> {
+            pub(crate) fn summary_sets(&self) -> Vec<(&'static str, &SummarySet)> {
                 vec![
                     $((stringify!($basics), &self.$basics),)*
                     $((stringify!($advanceds), &self.$advanceds),)*

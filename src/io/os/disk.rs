@@ -43,7 +43,9 @@ const DATA_DIRECTORY_MODE: u32 = 0o770;
 enum Content {
     #[default]
     Data,
-    Configuration { mode: u32 },
+    Configuration {
+        mode: u32,
+    },
 }
 
 /// The local file system.

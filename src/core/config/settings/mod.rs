@@ -21,7 +21,8 @@ mod tls;
 mod usage_tests;
 
 pub use super::digest_algorithm::DigestAlgorithm;
-pub use auth::{AuthSettings, DigestCharsets};
+pub use auth::AuthSettings;
+pub(crate) use auth::DigestCharsets;
 pub use operate::FOUR_LETTER_WORDS;
 pub use operate::{AdminAuth, FourLw};
 pub use operate::{AdminSettings, AuditSettings};

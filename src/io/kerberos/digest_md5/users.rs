@@ -42,7 +42,7 @@ impl DigestConfig {
     /// # Errors
     ///
     /// The same as for [`DigestConfig::of_clients`].
-    pub fn of_quorum(module: &LoginModule) -> Result<DigestConfig, String> {
+    pub(crate) fn of_quorum(module: &LoginModule) -> Result<DigestConfig, String> {
         DigestConfig::new(QUORUM, module, None)
     }
 

@@ -38,7 +38,7 @@ impl ServiceRule {
     /// Returns the rule for connecting to another ensemble member. `pattern` is the value of
     /// `quorum.auth.kerberos.servicePrincipal`. If its host component is `_HOST`, that is replaced by `host`
     /// in lower case.
-    pub fn between_servers(pattern: &str, host: &str, realm: Option<String>) -> ServiceRule {
+    pub(crate) fn between_servers(pattern: &str, host: &str, realm: Option<String>) -> ServiceRule {
         let principal = match pattern.split_once('/') {
             Some((name, HOST_PLACEHOLDER)) => format!("{name}/{}", host.to_lowercase()),
             Some((name, rest)) => match rest.strip_prefix(HOST_PLACEHOLDER).filter(|r| r.starts_with('@')) {

@@ -34,7 +34,7 @@ struct CanonicalNames {
 
 /// How the hosts of the `server.N` lines appear in principals.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum HostNaming {
+pub(crate) enum HostNaming {
     AsConfigured,
     Canonical,
 }

@@ -28,7 +28,7 @@ pub(super) fn dynamic_name_mapper(allow: impl Fn(&str) -> bool + Send + Sync + '
 }
 
 /// Returns the verifier for one connection. `server` must have been built with [`dynamic_name_mapper`].
-pub fn token_verifier(server: &SaslServer) -> impl TokenVerifier + use<> {
+pub(crate) fn token_verifier(server: &SaslServer) -> impl TokenVerifier + use<> {
     let mut exchange = server.exchange();
     move |token: &[u8]| match exchange.step(Some(token)) {
         SaslStep::Challenge(token) => TokenVerdict::Challenge(token),

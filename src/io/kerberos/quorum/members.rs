@@ -9,7 +9,7 @@ use super::HostNaming;
 
 /// The principals that may join the ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum AllowedPrincipals {
+pub(crate) enum AllowedPrincipals {
     /// Exactly the full principals listed in `quorum.auth.allowedPrincipals`. This variant is needed if the
     /// members share one principal.
     Listed(BTreeSet<String>),
@@ -32,7 +32,7 @@ impl AllowedPrincipals {
     /// # Errors
     ///
     /// Fails if `own` does not have the form `name/host@REALM` or `name@REALM`.
-    pub fn for_hosts<'a>(
+    pub(crate) fn for_hosts<'a>(
         own: &str,
         hosts: impl IntoIterator<Item = &'a str>,
     ) -> Result<AllowedPrincipals, String> {

@@ -13,7 +13,7 @@ use crate::peer_proto::auth_packet::{AuthPacket, AuthStatus};
 
 /// The result of verifying one token from the learner.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum TokenVerdict {
+pub(crate) enum TokenVerdict {
     /// Send this token and wait for the learner's next one.
     Challenge(Vec<u8>),
     /// The learner is authenticated and authorized.
@@ -28,7 +28,7 @@ pub enum TokenVerdict {
 
 /// The server side of the SASL exchange on one connection. An implementation selects the mechanism and
 /// verifies the tokens. Before it reports success, it must also check that the learner may join the ensemble.
-pub trait TokenVerifier: Send {
+pub(crate) trait TokenVerifier: Send {
     /// Processes the learner's next token.
     fn step(&mut self, token: &[u8]) -> TokenVerdict;
 }
@@ -41,7 +41,7 @@ impl<F: FnMut(&[u8]) -> TokenVerdict + Send> TokenVerifier for F {
 
 /// How a learner was admitted.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum LearnerAdmission {
+pub(crate) enum LearnerAdmission {
     /// The learner authenticated with this name.
     Authenticated(String),
     /// The learner did not attempt to authenticate, which is allowed because `quorum.auth.serverRequireSasl`

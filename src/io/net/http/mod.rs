@@ -29,8 +29,9 @@ pub mod target;
 #[cfg(test)]
 mod tests;
 
+pub use hyper::Method;
+pub(crate) use hyper::StatusCode;
 pub use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
-pub use hyper::{Method, StatusCode};
 pub(crate) use listener::{HttpListener, HttpSecurity, serve};
 pub(crate) use reply::{Reply, ReplyBody};
 pub use request::{Body, HttpRequest};

@@ -106,7 +106,8 @@ fn config_files(quorum: &settings::QuorumSettings, me: ServerId) -> Option<Confi
     let folder = std::fs::canonicalize(&folder).unwrap_or(folder);
     let zoo_cfg = folder.join(zoo_cfg.file_name()?);
     let me = u64::try_from(me.0).ok()?;
-    let files = ConfigFiles::new(RealDisk::for_configuration(&zoo_cfg), zoo_cfg, me, quorum.last_seen.as_ref());
+    let files =
+        ConfigFiles::new(RealDisk::for_configuration(&zoo_cfg), zoo_cfg, me, quorum.last_seen.as_ref());
     if quorum.dynamic_config_file.is_none()
         && let Err(e) = files.back_up()
     {
