@@ -52,6 +52,8 @@ pub fn growth(plan: &mut Plan) {
     scripted(plan, faults);
     plan.shape.voters = 3;
     plan.shape.grows = true;
+    // With `emptyMemberWait`, only what the new members have heard of the data keeps them from founding an ensemble.
+    plan.shape.limits_empty_wait = plan.seed % 4 < 2;
 }
 
 /// All disks but one are emptied. The empty members can reach each other for several seconds before they hear
