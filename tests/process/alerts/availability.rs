@@ -86,7 +86,8 @@ pub fn a_member_has_another_history() -> Recording {
     let stray = &mut lab.group.members[2];
     stray.stop();
     let config = stray.write_config(&lab.group.site, &[], &lab.group.lines).unwrap();
-    stray.launch(&lab.group.site, &config).unwrap();
+    lab.run(&["resolve", "--standalone", "--config", config.to_str().unwrap()]);
+    lab.group.members[2].launch(&lab.group.site, &config).unwrap();
     lab.wait(3, "oxkeeper_serving", 1.0);
     assert_eq!(lab.connect(3).create("/stray", b"", 0).unwrap(), 0);
     lab.group.member(3).stop();

@@ -170,8 +170,10 @@ mod tests {
         for sample in crate::released::samples("fallback") {
             for name in [names::CONFIGURATION, names::NEXT_CONFIGURATION] {
                 let text = std::fs::read_to_string(sample.join(name)).unwrap();
-                let kept = FallbackConfig::new(MemDisk::default(), "/".into());
-                let _synced = kept.disk.replace(&Path::new("/").join(name), text.as_bytes()).unwrap();
+                let folder = Path::new("/oxkeeper");
+                let kept = FallbackConfig::new(MemDisk::new(), folder.into());
+                kept.disk.create_dir_all(folder).unwrap();
+                let _synced = kept.disk.replace(&folder.join(name), text.as_bytes()).unwrap();
                 let mut quorum = Settings::default().quorum;
                 kept.load_if_newer(&mut quorum).unwrap();
                 let loaded =
