@@ -21,8 +21,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use crate::limits::CONFIG_MAX_BYTES;
+use crate::types::text_file::TextFile;
 
 use super::finding::clip;
+use super::properties::{BadProperties, decode_text};
 use super::secret::Secret;
 
 /// A parsed JAAS file, with its sections in file order.
@@ -195,6 +197,15 @@ impl LoginModule {
     fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(Secret::reveal)
     }
+}
+
+/// Decodes a JAAS file. Java reads it as UTF-8, so a comment in another character set does not change the values.
+///
+/// # Errors
+///
+/// Fails for the same files as [`decode_text`].
+pub fn decode_jaas(bytes: &[u8]) -> Result<String, BadProperties> {
+    decode_text(bytes).map(|_| TextFile::new(bytes).lossy().into_owned())
 }
 
 /// Converts a plain path, or one with a `file:` or `FILE:` prefix, to a file system path.

@@ -17,13 +17,14 @@ use std::sync::Arc;
 use crate::limits::CONFIG_MAX_BYTES;
 
 use super::finding::{ConfigLocation, Findings, clip};
+use super::jaas::decode_jaas;
 use super::jaas::{Jaas, parse_jaas};
 use super::java_paths;
 use super::java_values;
 use super::keys::{self, ConfigValueKind, Key, PREFIX};
 use super::myid::parse_myid;
 use super::parsed_values::ParsedValues;
-use super::properties::{PropertyEntry, decode_text};
+use super::properties::PropertyEntry;
 use super::quorum::{self, Ensemble, version_of_file_name};
 use super::report::{KeyReport, KeyVerdict};
 use super::rules;
@@ -470,7 +471,7 @@ impl ConfigLoader<'_> {
         };
         let source = path.display().to_string();
         let property = |name: &str| collected.property(name).map(str::to_owned);
-        let text = match decode_text(&bytes) {
+        let text = match decode_jaas(&bytes) {
             Ok(text) => text,
             Err(bad) => {
                 let (what, remedy) = bad.explain();

@@ -18,8 +18,8 @@
 use super::error::ClientError;
 use crate::client::properties;
 use crate::config::Secret;
+use crate::config::jaas::decode_jaas;
 use crate::config::jaas::{parse_jaas, path};
-use crate::config::properties::decode_text;
 use crate::kerberos::digest_md5::CLIENTS;
 use crate::kerberos::initiator::{InitiatorConfig, InitiatorCredentials, ServiceRule, of_module};
 use crate::types::text_file::TextFile;
@@ -183,7 +183,7 @@ impl LoginOptions {
         let file = path(file.trim_start_matches('='));
         let at = |what: String| login_error(&format!("{}: {what}", file.display()));
         let bytes = read(&file).map_err(|e| at(e.to_string()))?;
-        let text = decode_text(&bytes).map_err(|bad| at(bad.to_string()))?;
+        let text = decode_jaas(&bytes).map_err(|bad| at(bad.to_string()))?;
         let property = |name: &str| self.property(name).map(str::to_owned);
         let jaas = parse_jaas(&text, &property)
             .map_err(|e| at(format!("line {}: expected {}", e.line, e.expected)))?;

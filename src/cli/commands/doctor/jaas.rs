@@ -17,10 +17,10 @@ use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
 use super::{kdcs, keytab, principals};
+use crate::config::jaas::decode_jaas;
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
 };
-use crate::config::properties::decode_text;
 use crate::config::suggest::nearest;
 use crate::host::server_config::qualified;
 use crate::kerberos::keytab_of;
@@ -127,7 +127,7 @@ fn read(file: &Path, report: &mut DoctorReport) -> Option<Jaas> {
     let text = match bytes
         .as_deref()
         .map_err(String::clone)
-        .and_then(|b| decode_text(b).map_err(|bad| bad.to_string()))
+        .and_then(|b| decode_jaas(b).map_err(|bad| bad.to_string()))
     {
         Ok(text) => text,
         Err(why) => {

@@ -123,3 +123,9 @@ proptest! {
         prop_assert_eq!(read, options);
     }
 }
+
+#[test]
+fn a_comment_in_another_character_set_leaves_the_values_alone() {
+    let text = decode_jaas(&[b"// f\xfcr Hadoop\n", "password=\"pässword\"".as_bytes()].concat()).unwrap();
+    assert!(text.ends_with("password=\"pässword\""), "{text}");
+}

@@ -5,8 +5,9 @@
 use std::path::PathBuf;
 
 use crate::config::Settings;
+use crate::config::jaas::decode_jaas;
 use crate::config::jaas::{JaasSection, parse_jaas};
-use crate::config::properties::{BadProperties, decode_text};
+use crate::config::properties::BadProperties;
 use crate::control::problem::{Problem, ProblemKind};
 use crate::kerberos::keytab::{self, KeytabError};
 use crate::limits::CONFIG_MAX_BYTES;
@@ -47,7 +48,7 @@ impl JaasFile {
 
     fn check(&self) -> Result<(), JaasDefect> {
         let bytes = read_bounded(&self.path, CONFIG_MAX_BYTES).map_err(JaasDefect::Unreadable)?;
-        let text = decode_text(&bytes).map_err(JaasDefect::Encoding)?;
+        let text = decode_jaas(&bytes).map_err(JaasDefect::Encoding)?;
         let jaas =
             parse_jaas(&text, &|_| Some(UNKNOWN.to_owned())).map_err(|bad| JaasDefect::Syntax(bad.line))?;
         for before in &self.sections {
