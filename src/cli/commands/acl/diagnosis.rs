@@ -90,17 +90,18 @@ pub(super) fn diagnose(
     if auth.skip_acl {
         found.push(Diagnosis::new(Cause::SuperSet, "skipACL=yes is set, so ACLs are not checked"));
     }
-    if auth.super_digest.is_some() {
-        found.push(Diagnosis::new(Cause::SuperSet, "DigestAuthenticationProvider.superDigest is set"));
-    }
-    if !acl.is_empty() && !grants_admin(acl) {
-        found.push(Diagnosis::new(Cause::NoAdmin, "no entry grants the ADMIN permission (a)"));
-    }
     // Before an operator removes `skipACL`, she needs to know what the ACL will then deny.
     let access = Access::new(id.clone(), server).enforced();
     let asked = PERMISSIONS.iter().map(|permission| permission.bit & wanted).filter(|bit| *bit != 0);
     let denied = asked.filter(|bit| !access.explain(acl, *bit).is_granted()).sum();
+    // After an answer that the ACL does not deny, the last line would look like a reason to change something.
     if denied != 0 {
+        if auth.super_digest.is_some() {
+            found.push(Diagnosis::new(Cause::SuperSet, "DigestAuthenticationProvider.superDigest is set"));
+        }
+        if !acl.is_empty() && !grants_admin(acl) {
+            found.push(Diagnosis::new(Cause::NoAdmin, "no entry grants the ADMIN permission (a)"));
+        }
         found.push(Denial { path, acl, access, denied }.diagnose());
     }
     found
@@ -212,7 +213,6 @@ mod tests {
             ("world:anyone", perms::WRITE, hdfs, "ACL_DENIED", "let the client authenticate"),
             ("sasl:rm@R", perms::ALL, fenced, "DOC_FENCING", "sasl:rm@R:cdrwa"),
             ("sasl:eve@R", perms::ALL, fenced, "ACL_DENIED", "with a plan"),
-            ("sasl:eve@R", perms::READ, "world:anyone:r", "DOC_NO_ADMIN", "oxkeeper rescue"),
         ] {
             let text = printed(who, wanted, &syntax::parse(acl).0, &[]);
             assert!(text.starts_with(code) && text.contains(remedy), "{who}: {text}");
@@ -220,6 +220,16 @@ mod tests {
         }
         assert_eq!(printed("sasl:hdfs@R", perms::ALL, &syntax::parse(hdfs).0, &[]), "");
         assert_eq!(printed("sasl:rm@R", perms::WRITE, &syntax::parse(fenced).0, &[]), "");
+    }
+
+    #[test]
+    fn a_super_user_and_a_missing_administrator_are_named_only_before_a_denial() {
+        let acl = syntax::parse("world:anyone:r").0;
+        let properties = [format!("zookeeper.DigestAuthenticationProvider.superDigest=super:{HASH}")];
+        assert_eq!(printed("sasl:b", perms::READ, &acl, &properties), "");
+        let text = printed("sasl:b", perms::WRITE, &acl, &properties);
+        let codes: Vec<&str> = text.lines().step_by(2).filter_map(|line| line.split(':').next()).collect();
+        assert_eq!(codes, ["DOC_SUPER_SET", "DOC_NO_ADMIN", "ACL_DENIED"]);
     }
 
     #[test]
