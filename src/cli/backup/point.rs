@@ -70,7 +70,8 @@ pub(crate) fn before(text: &str) -> Result<PointSpec, &'static str> {
 
 /// Parses a time with an offset, such as `2026-11-20T08:14:32Z`, into milliseconds since the Unix epoch.
 pub(crate) fn parse_time(text: &str) -> Option<i64> {
-    text.parse().ok().map(jiff::Timestamp::as_millisecond)
+    // Without minutes, a time from a file name such as `2026-11-20T16-14` would be read as an hour and an offset.
+    text.parse().ok().filter(|_| text.contains(':')).map(jiff::Timestamp::as_millisecond)
 }
 
 /// A restore point, together with the archive members that are needed to reach it.
@@ -415,6 +416,11 @@ fn visit_times<D: Disk>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hyphen_before_the_minutes_is_no_offset() {
+        assert_eq!(parse_time("2026-11-20T16-14"), None);
+    }
 
     #[test]
     fn points_are_zxids_times_and_the_end() {
