@@ -9,7 +9,7 @@
 //!
 //! * A [`Synced`] is created only after `fdatasync` or `fsync` has succeeded.
 //! * Once a sync has failed, every later sync through the same handle fails too.
-//! * Whatever the umask is, other users get no access to new files and directories, except through
+//! * Whatever the umask is, other users cannot reach new files and directories, except through
 //!   [`RealDisk::for_configuration`].
 
 use super::append::Appender;
@@ -45,6 +45,7 @@ enum Content {
     Data,
     Configuration {
         mode: u32,
+        group: Option<u32>,
     },
 }
 
@@ -65,15 +66,20 @@ impl RealDisk {
     /// Creates a handle whose new files are no more accessible than `zoo_cfg`. Other users' tools may read that file,
     /// but a site that keeps passwords in it has restricted it.
     pub(crate) fn for_configuration(zoo_cfg: &Path) -> RealDisk {
-        let mode = std::fs::metadata(zoo_cfg).map_or(DATA_FILE_MODE, |file| file.mode() & 0o066 | 0o600);
-        RealDisk { content: Content::Configuration { mode }, ..RealDisk::default() }
+        let file = std::fs::metadata(zoo_cfg).ok();
+        let mode = file.as_ref().map_or(DATA_FILE_MODE, |file| file.mode() & 0o066 | 0o600);
+        let group = file.map(|file| file.gid());
+        RealDisk { content: Content::Configuration { mode, group }, ..RealDisk::default() }
     }
 
-    fn write_options(&self) -> OpenOptions {
+    fn write_options(&self, path: &Path) -> OpenOptions {
+        let is_closed = |folder: &Path| folder.metadata().is_ok_and(|folder| folder.mode() & 0o007 == 0);
         let mut options = OpenOptions::new();
         options.write(true).mode(match self.content {
+            // The directory protects the file. If root creates or copies it, the server's account can still read it.
+            Content::Data if path.parent().is_some_and(is_closed) => 0o666,
             Content::Data => DATA_FILE_MODE,
-            Content::Configuration { mode } => mode,
+            Content::Configuration { mode, .. } => mode,
         });
         options
     }
@@ -121,8 +127,13 @@ impl Disk for RealDisk {
     }
 
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
-        let create = || self.write_options().read(true).create_new(true).open(path);
-        with_path(path, retry_during_shortage(create)).map(RealFile::new)
+        let create = || self.write_options(path).read(true).create_new(true).open(path);
+        let file = with_path(path, retry_during_shortage(create))?;
+        if let Content::Configuration { group, .. } = self.content {
+            // This fails if the server's account is not in that group, and the file then keeps the account's own.
+            let _ = std::os::unix::fs::fchown(&file, None, group);
+        }
+        Ok(RealFile::new(file))
     }
 
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
@@ -195,7 +206,7 @@ impl Disk for RealDisk {
 
     fn lock(&self, folder: &Path) -> io::Result<()> {
         let path = folder.join(LOCK_FILE);
-        let file = self.write_options().create(true).truncate(false).open(&path);
+        let file = self.write_options(&path).create(true).truncate(false).open(&path);
         // A lock file that root has copied here can be locked without permission to write it.
         let file = with_path(&path, file.or_else(|e| File::open(&path).map_err(|_| e)))?;
         let locked = rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive);
