@@ -162,6 +162,18 @@ fn other_users_cannot_read_the_data_whatever_the_umask_and_the_earlier_modes() {
 }
 
 #[test]
+fn init_makes_a_former_member_a_new_standalone_server() {
+    let home = Dir::new("former-member");
+    serve_with_umask(&home, "022");
+    let record = home.path().join("data/oxkeeper/member");
+    fs::write(&record, "").unwrap();
+    let config = home.path().join("zoo.cfg");
+    let init = ox::command(&["init", "--force", "--config", config.to_str().unwrap()]).output().unwrap();
+    assert!(init.status.success(), "{init:?}");
+    assert!(!record.exists());
+}
+
+#[test]
 fn a_mode_that_cannot_be_changed_is_a_warning() {
     need!("a data directory of another user", skip::root());
     let mut server = ox::start(&Spec::new()).unwrap();

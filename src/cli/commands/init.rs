@@ -22,6 +22,7 @@ use crate::common::owner::act_as_owner;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, load};
 use crate::disk::Disk as _;
 use crate::os::disk::RealDisk;
+use crate::storage::member_record;
 use crate::storage::names::{self, RESTORING};
 use crate::storage::recover::{history_metadata_files, lock_dirs};
 use crate::storage::replaced::last_copy;
@@ -89,7 +90,8 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
         return Err(InitError::NoConfig(config.to_owned()));
     }
     let request = LoadRequest { invocation: Invocation::File(config.to_owned()), ..LoadRequest::file("") };
-    let Some((data, log)) = load(&request, &OnDisk).directories else {
+    let loaded = load(&request, &OnDisk);
+    let Some((data, log)) = loaded.directories else {
         return Err(InitError::NoDataDir(config.to_owned()));
     };
     let dirs = Dirs::new(&data, &log);
@@ -113,6 +115,9 @@ fn initialize(config: &Path, args: &InitArgs, out: &mut dyn Write) -> Result<(),
     }
     if replaces_history {
         remove_history_metadata(&dirs).map_err(|e| InitError::File(dirs.oxkeeper(), e))?;
+        if loaded.settings.is_some_and(|settings| !settings.quorum.is_distributed()) {
+            member_record::set(&disk, &dirs, false)?;
+        }
     }
     match args.myid {
         Some(id) => {
