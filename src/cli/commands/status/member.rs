@@ -34,10 +34,18 @@ enum QueryError {
     Client(#[from] ClientError),
     #[error("pass a single server to --server, or add --ensemble")]
     SeveralServers,
-    #[error("However, {server} {}; it may have no leader; see its log", ProbeFailure::NotServing)]
-    NotServing { server: HostPort },
+    #[error("However, {server} {}; {}", ProbeFailure::NotServing, next_step(*has_cause))]
+    NotServing { server: HostPort, has_cause: bool },
     #[error("{0} {1}")]
     Probe(HostPort, ProbeFailure),
+}
+
+fn next_step(has_cause: bool) -> &'static str {
+    if has_cause {
+        "see the lines above that begin with \"problem:\""
+    } else {
+        "it may have no leader; see its log"
+    }
 }
 
 /// How much of the output of `zkServer.sh status` is printed.
@@ -259,7 +267,10 @@ fn query_mode(
     }
     match probe.trouble {
         // This follows ZooKeeper's "It is probably not running", which is wrong in this case.
-        Some(ProbeFailure::NotServing) => Err(QueryError::NotServing { server: server.clone() }),
+        Some(ProbeFailure::NotServing) => {
+            let has_cause = problems.iter().any(|problem| problem.impact != Impact::Advisory);
+            Err(QueryError::NotServing { server: server.clone(), has_cause })
+        }
         Some(trouble) => Err(QueryError::Probe(server.clone(), trouble)),
         None => Ok(probe.mode().to_owned()),
     }
