@@ -141,7 +141,8 @@ pub const ROWS: &[Row] = &[
     row(
         "Unauthenticated admin commands",
         "The admin server shows settings, environment and connections only to users with the required role. \
-         The exception is an admin server that is bound to loopback and has no admin.auth key set. \
+         The exceptions are root and the server's own \
+         account, at an admin server that is bound to loopback and has no admin.auth key set. \
          Four-letter words are restricted by the whitelist.",
         &[
             "src/io/admin/word.rs:the_whitelist_always_has_srvr_and_isro_in_read_only_mode",
