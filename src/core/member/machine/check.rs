@@ -1,6 +1,7 @@
 //! Verifies a member's invariants. The simulator calls this after every step; a server does not.
 
 use super::{Member, MemberPhase};
+use crate::member::last_copy::HistoryState;
 use crate::replica::StorageState;
 use crate::types::invariant;
 
@@ -27,6 +28,11 @@ impl Member {
 
     /// The winner of an election must serve exactly the history that it has voted with.
     fn check_candidate(&self) {
+        // A full disk can leave a tree that is ahead of the log, and no older snapshot to rebuild it from. The member is
+        // then suspect, and takes part in the election only to find a leader.
+        if matches!(self.cx.history.state(), HistoryState::Suspect { .. }) {
+            return;
+        }
         let me = self.cx.config.me;
         let logged = *self.cx.promises.last_zxid.get();
         let held = self.cx.replica.history_end();
