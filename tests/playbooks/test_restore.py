@@ -48,7 +48,7 @@ class Restore(Lab):
         with mock.patch.object(archive, "CHUNK_BYTES", 4096):
             self.play("restore", on_step=observe, **self.planned(backup=f"zk2{DOMAIN}:{self.backup}"))
         self.assertEqual(self.events(), STARTS)
-        self.assertRegex(self.said, "Restart the clients.*\n.*ACLs have been rolled back")
+        self.assertRegex(self.said, "Restart the services.*\n.*ACLs have been rolled back")
         self.assertEqual([host.has("active/oxkeeper-backup.timer") for host in self.hosts.values()], [True, False, False])
         for host in self.hosts.values():
             self.has_backup(host)
