@@ -11,7 +11,7 @@
 //! | layer | module | main items |
 //! |---|---|---|
 //! | values | [`types`], [`limits`], [`error`] | ids, zxids, paths, ACLs and times; shared limits; error and exit codes |
-//! | formats | [`config`] | [`config::load`] turns the configuration files into [`config::Settings`] |
+//! | formats | [`config`] | [`config::load()`] turns the configuration files into [`config::Settings`] |
 //! | | [`jute`], [`proto`], [`peer_proto`], [`txn`] | the encodings of requests, of packets between members, and of transactions |
 //! | | [`lineage`] | the summaries by which members compare their histories |
 //! | | [`disk`] | [`disk::Disk`], which the I/O layer and the simulator implement, and [`disk::Durable`] |

@@ -6,7 +6,7 @@
 //! client's data. A value that may contain a line feed must therefore also go through [`text::escape`] where
 //! it is formatted.
 //!
-//! The macros below shadow those of the standard library in all modules of [`crate::cli`]. `print!` and
+//! The macros below shadow those of the standard library in all modules of this crate. `print!` and
 //! `println!` do not panic if the write fails, because that would stop a command in the middle of a change. A
 //! command that prints until it is interrupted must use [`stdout`] instead, to notice a closed pipe.
 

@@ -5,7 +5,7 @@
 //! * Client traffic never occupies the threads or queues that are sized here.
 
 /// Maximum bytes of proposals queued in memory for a learner that is joining. Later proposals are sent to it
-/// from the log on disk instead. The value is well below [`LINK_OUTBOX_BYTES`](super::LINK_OUTBOX_BYTES), at
+/// from the log on disk instead. The value is well below `LINK_OUTBOX_BYTES`, at
 /// which the link would be closed.
 pub(crate) const LEARNER_QUEUE_BYTES: usize = 64 << 20;
 

@@ -1,7 +1,7 @@
 //! Remembers the ZooKeeper learners that may still be serving clients under a leader that has been replaced.
 //!
 //! Oxkeeper voters replace a silent leader after `peerSilenceMs`. A ZooKeeper learner stays with that leader for
-//! all of `syncLimit`, and keeps answering its clients because it has no [lease](crate::replica::lease). The new
+//! all of `syncLimit`, and keeps answering its clients because it has no lease. The new
 //! leader hears nothing of these clients, and must not give their locks to others. It therefore starts the
 //! timeouts of the sessions that it has not heard from only when no such *stranded* learner is left. That is when
 //! an ensemble of ZooKeeper servers would have held its election.

@@ -46,7 +46,7 @@ pub(crate) const ELECTION_NOTES_BURST: u64 = 200;
 /// to send at 1 Gbit/s.
 ///
 /// A joining learner does not reach this limit, because its backlog stays in the log (see
-/// [`LEARNER_QUEUE_BYTES`](super::LEARNER_QUEUE_BYTES)).
+/// `LEARNER_QUEUE_BYTES`).
 pub(crate) const LINK_OUTBOX_BYTES: usize = 256 << 20;
 
 /// How long a closing link may take to send its remaining bytes, in milliseconds. After it, the link is

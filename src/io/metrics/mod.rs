@@ -18,7 +18,7 @@
 //! | `absent` | ZooKeeper's metrics that are missing or always zero in Oxkeeper |
 //! | [`mntr`], [`exposition`](mod@exposition) | the two output formats |
 //! | [`window`] | the sliding window for the quantiles in the Prometheus output |
-//! | [`history`] | samples of the last hour, for the console's charts |
+//! | [`samples`] | samples of the last hour, for the console's charts |
 //! | `reference` | the generator for `docs/reference/metrics.md` |
 //!
 //! The remaining modules hold metrics that only Oxkeeper has:

@@ -4,7 +4,7 @@
 //! # Invariants
 //!
 //! * The outstanding requests of all clients are limited in number by this server's share of
-//!   `globalOutstandingLimit`, and in size by [`OUTSTANDING_BYTES`](crate::limits::OUTSTANDING_BYTES). While
+//!   `globalOutstandingLimit`, and in size by `OUTSTANDING_BYTES`. While
 //!   either limit is exceeded, the server does not read from connections that have requests in flight.
 
 use std::sync::Arc;

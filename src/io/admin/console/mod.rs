@@ -10,7 +10,7 @@
 //! | [`history`] | the recent changes of a subtree, and the sessions that made them |
 //! | [`html`] | tables and the layout that all pages share |
 //! | [`overview`] | the home page: problems, members by site, and this server's statistics |
-//! | [`report`] | the messages that members exchange to collect data for the console |
+//! | [`member_report`](crate::control::member_report) | the messages that members exchange to collect data for the console |
 //! | [`sessions`] | lists of live and ended sessions |
 //! | [`tree`] | the tree browser: a znode's data, ACL and children, and the search by name |
 //! | [`units`] | formatting of counts, sizes and times |

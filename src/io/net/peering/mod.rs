@@ -9,7 +9,7 @@
 //! | [`dial`] | resolves a member's host names and connects to one of its addresses |
 //! | [`dial_timeout`] | gives a slow member more time for its handshakes |
 //! | [`names`] | remembers the addresses of the members' host names |
-//! | [`history`] | remembers addresses that accepted a connection but never responded |
+//! | [`silent_addresses`] | remembers addresses that accepted a connection but never responded |
 //! | [`clock`] | supplies the time to the state machines that decide when to dial |
 //! | [`listen`] | binds ports at startup so that they can listen later |
 //! | [`runtime`] | the dedicated threads of the election and quorum ports |
