@@ -12,7 +12,7 @@
 //! ```no_run
 //! # async fn tour() -> Result<(), oxkeeper::client::ClientError> {
 //! use oxkeeper::client::{Client, ClientConfig};
-//! use oxkeeper::types::{Acl, CreateMode};
+//! use oxkeeper_core::types::{Acl, CreateMode};
 //! let (zk, mut events) = Client::start(ClientConfig::new("127.0.0.1:2181/app")?);
 //! zk.wait_connected(std::time::Duration::from_secs(10)).await?;
 //! zk.create("/a", Some(b"data"), &[Acl::open()], CreateMode::Persistent).await?;
