@@ -22,6 +22,12 @@ impl Learner {
         matches!(self.stage, LearnerStage::AwaitingUpToDate | LearnerStage::Serving)
     }
 
+    /// A member whose tree is ahead of its log, and cannot be rebuilt, asks for a snapshot that replaces both.
+    fn awaits_requested_snapshot(&self) -> bool {
+        let is_synchronizing = matches!(self.stage, LearnerStage::Syncing | LearnerStage::Adopting { .. });
+        self.config.request_snapshot && !is_synchronizing && !self.has_acked_newleader()
+    }
+
     fn check_epoch(&self) {
         let epoch = self.epoch;
         let accepted = *self.durable.accepted_epoch.get();
@@ -46,7 +52,7 @@ impl Learner {
             last = zxid;
         }
         invariant!(
-            last == self.last_appended,
+            last == self.last_appended || self.awaits_requested_snapshot(),
             "the history ends at {last}, but the log at {}",
             self.last_appended
         );
