@@ -221,7 +221,7 @@ impl HistoryGuard {
         is_refuted
     }
 
-    /// Returns whether the files must be kept for good when a snapshot replaces them, whoever has sent it.
+    /// Returns whether the files must be kept permanently when a snapshot from any leader replaces them.
     pub(crate) fn has_foreign_tree(&self) -> bool {
         self.provenance == Provenance::Refuted
     }
