@@ -53,6 +53,8 @@ struct MemDiskState {
     plan: Option<ScheduledDiskFault>,
     capacity: Option<u64>,
     refuses_directories: bool,
+    /// Nothing can be renamed to a path that ends like this.
+    refused_target: Option<PathBuf>,
     /// Directories whose file system reports no size.
     without_size: Vec<PathBuf>,
     unreadable: Vec<PathBuf>,
@@ -167,6 +169,12 @@ impl MemDisk {
         self.world().refuses_directories = refuses;
     }
 
+    /// Makes a rename to a path that ends with `target` fail for lack of space, as when a directory cannot grow.
+    #[cfg(test)]
+    pub(crate) fn refuse_rename(&self, target: Option<&str>) {
+        self.world().refused_target = target.map(PathBuf::from);
+    }
+
     /// Makes the file system at and below `dir` report no size. The capacity still applies.
     #[cfg(test)]
     pub(crate) fn hide_size(&self, dir: &Path) {
@@ -272,6 +280,9 @@ impl Disk for MemDisk {
         let mut w = self.world();
         w.count_op()?;
         let ino = *w.now.names.get(from).ok_or_else(|| missing(from))?;
+        if w.refused_target.as_ref().is_some_and(|target| to.ends_with(target)) {
+            return Err(InjectedIoError::NoSpace.error());
+        }
         w.perform(FsOp::Rename(from.to_owned(), to.to_owned(), ino));
         Ok(())
     }

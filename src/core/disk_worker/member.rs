@@ -43,6 +43,10 @@ use crate::types::{LinkId, Zxid, mutant};
 use crate::zab::Proposal;
 use std::collections::VecDeque;
 
+/// For how many checks of the free space a member stays out after it could not fill a last copy. No trial shows whether
+/// the files can be moved, so each attempt takes a synchronization.
+const LAST_COPY_RETRY_CHECKS: u32 = 10;
+
 /// Slow work that the disk thread hands to a background thread, so that it does not delay log writes.
 pub enum BackgroundWork<D: Disk> {
     /// Look up a learner's last zxid in the log.
@@ -128,6 +132,10 @@ pub struct MemberWorker<D: Disk> {
     reported_space: FreeSpace,
     /// The write for which there was no space, until such a write or a trial of it has succeeded.
     blocked: Option<RequiredWrite>,
+    /// The number of calls of [`MemberWorker::check_space`] that pass before the blocked write is tried.
+    trial_delay: u32,
+    /// The link whose snapshot was last given up because a last copy could not be moved, and the cause.
+    undone_install: Option<(LinkId, StorageError)>,
 }
 
 impl<D: Disk> MemberWorker<D> {
@@ -185,6 +193,8 @@ impl<D: Disk> MemberWorker<D> {
             reported_waiting: false,
             reported_space: FreeSpace::default(),
             blocked: None,
+            trial_delay: 0,
+            undone_install: None,
         }
     }
 
@@ -307,6 +317,10 @@ impl<D: Disk> MemberWorker<D> {
     /// Finds out whether the blocked write is possible again. Until then the member must stay out of elections, because
     /// it could win each of them without being able to lead, or fetch one snapshot after another in vain.
     fn try_blocked_write(&mut self) {
+        if let Some(rest) = self.trial_delay.checked_sub(1) {
+            self.trial_delay = rest;
+            return;
+        }
         let tried = match self.blocked.filter(|_| self.worker.failure().is_none()) {
             None => return,
             Some(RequiredWrite::Epoch) => self.storage().try_epoch_write(),
@@ -377,6 +391,7 @@ impl<D: Disk> MemberWorker<D> {
         if write == RequiredWrite::LastCopy && self.blocked != Some(write) {
             done.push(DiskDone::FilesNotKept(WithoutRemedy(&cause).to_string().into()));
         }
+        self.trial_delay = if self.storage().has_waiting_last_copy() { LAST_COPY_RETRY_CHECKS } else { 0 };
         self.blocked = Some(write).filter(|_| !mutant::on("unrecorded-epoch-stands-again"));
         done.push(self.report_state(StorageState::Full));
     }
@@ -549,19 +564,21 @@ impl<D: Disk> MemberWorker<D> {
     fn install(&mut self, link: LinkId) -> Result<DiskDone> {
         let staged = self.staged.take().filter(|(of, _)| *of == link);
         let Some((_, staged)) = staged else {
-            return Err(StorageError::bug(format!("there is no snapshot from {link} to install")));
+            return Err(match &self.undone_install {
+                // The operation holds back those after it until the role has ended.
+                Some((of, cause)) if *of == link => cause.clone(),
+                _ => StorageError::bug(format!("there is no snapshot from {link} to install")),
+            });
         };
         let history_lock = self.history_lock.clone();
         let mut held = history_lock.lock();
         let StagedSnapshot { writer, tail, recovered } = *staged;
-        // An error is permanent even if the cause is a full disk, because the storage has already recorded
-        // that an installation is in progress.
         let zxid = writer.zxid();
         let last = match mutant::on("snapshot-in-memory") {
             true => Ok(self.last.map(|_| zxid)),
             false => self.worker.storage_mut().install(writer, tail),
         };
-        let last = last.map_err(StorageError::into_fatal)?;
+        let last = last.inspect_err(|cause| self.undone_install = Some((link, cause.clone())))?;
         held.mark_files_replaced();
         self.last = last;
         self.lineage.snapshot_installed(zxid, self.epochs.is_none());
@@ -652,7 +669,7 @@ impl<D: Disk> MemberWorker<D> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum RequiredWrite {
     Epoch,
-    /// The directories for files that must survive the installation of a snapshot.
+    /// The directories for files that must survive the installation of a snapshot, and their entries.
     LastCopy,
 }
 
@@ -660,7 +677,9 @@ impl RequiredWrite {
     fn of(op: &DiskOp) -> Option<RequiredWrite> {
         match op {
             DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_) => Some(RequiredWrite::Epoch),
-            DiskOp::KeepFiles | DiskOp::CopyOrKeepFiles(_) => Some(RequiredWrite::LastCopy),
+            DiskOp::KeepFiles | DiskOp::CopyOrKeepFiles(_) | DiskOp::Install { .. } => {
+                Some(RequiredWrite::LastCopy)
+            }
             _ => None,
         }
     }

@@ -130,7 +130,7 @@ pub enum DiskDone {
     FilesKept(PathBuf),
     /// The result of [`DiskOp::CopyOrKeepFiles`]: the path of the copy, or the directory for the files.
     FilesCopiedOrKept(PathBuf),
-    /// One of these two operations has begun to wait. A [`DiskDone::Logged`] that reports a full disk follows.
+    /// One of these two operations, or the installation after it, has begun to wait. A [`DiskDone::Logged`] that reports a full disk follows.
     FilesNotKept(SaveError),
     /// The result of [`DiskOp::CopyHistory`]: the path of the copy.
     HistoryCopied(Result<PathBuf, SaveError>),

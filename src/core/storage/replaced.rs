@@ -11,6 +11,7 @@
 //!   stay go to a set of [`last_copy`] instead.
 
 pub mod last_copy;
+pub(super) mod undo;
 
 use super::discarded::{self, Deletion, Naming, copy, delete_copy, is_complete};
 use super::error::{Notice, Result, StorageError};
@@ -100,9 +101,8 @@ fn copy_again<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
 fn copy_or_move<D: Disk>(disk: &D, file: &Path, folder: &Path) -> io::Result<()> {
     if if_possible(copy_again(disk, file, folder))?.is_none() {
         disk.rename(file, &folder.join(file.file_name().unwrap_or_default()))?;
-        let _named = disk.sync_dir(folder)?;
     }
-    Ok(())
+    disk.sync_dir(folder).map(drop)
 }
 
 /// Keeps a snapshot that has the same zxid as the one being installed, and is about to be overwritten.
@@ -162,7 +162,8 @@ pub fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, zxid: Zxid) -> Result<()> {
     move_all().map_err(|e| cannot_set_aside(dirs.data(), &e))
 }
 
-/// A lack of space is an error only for a last copy. It stops the server, because the installation has begun.
+/// A lack of space is an error only for a last copy. The remedy is for a move that cannot be undone, which stops the
+/// server.
 fn cannot_set_aside(path: &Path, cause: &io::Error) -> StorageError {
     let error = StorageError::io("cannot set aside the replaced data in", path, cause);
     if !error.is_full() {

@@ -17,6 +17,7 @@
 use super::error::{Result, StorageError};
 use super::names::{self, Dirs};
 use super::replaced::last_copy;
+use super::replaced::undo::OriginalFiles;
 use crate::disk::Disk;
 use crate::limits::MARK_FILE_BYTES;
 use std::path::{Path, PathBuf};
@@ -140,11 +141,29 @@ pub(super) fn unused_set<D: Disk>(disk: &D, dirs: &Dirs) -> Option<u32> {
 
 /// Moves the logs, snapshots, epoch files and marks into the given set, and records `reason` there.
 ///
-/// The call may be repeated if it fails because the disk is full.
+/// The call may be repeated if it fails because the disk is full. If a last copy cannot be moved whole, its files are
+/// moved back.
 pub fn set_aside<D: Disk>(disk: &D, dirs: &Dirs, set: u32, reason: &str) -> Result<()> {
+    // The marker of an earlier attempt or repair must stay.
+    let is_first = disk.exists(&dirs.oxkeeper().join(names::RELEARN)).is_ok_and(|exists| !exists);
+    let last_copy = OriginalFiles::list(disk, dirs)?.filter(|_| is_first);
     let mut relearn = RelearnMarker { set, moved: false, reason: reason.to_owned() };
     relearn.write(disk, dirs)?;
-    relearn.complete(disk, dirs)
+    relearn.complete(disk, dirs).inspect_err(|_| {
+        // If this fails too, the marker stays, and the next attempt or start completes the move.
+        let _ = last_copy.map(|files| undo(disk, dirs, &files));
+    })
+}
+
+fn undo<D: Disk>(disk: &D, dirs: &Dirs, files: &OriginalFiles<'_, D>) -> Result<()> {
+    // A set that has been closed has all files, and would not accept them again.
+    if !last_copy::is_waiting(disk, dirs) {
+        return Ok(());
+    }
+    files.move_back()?;
+    // The reason may not have been written yet.
+    let _ = disk.remove(&files.set.snap().join(names::REASON));
+    remove_marker(disk, dirs)
 }
 
 /// Finishes a move that a crash interrupted.
@@ -158,8 +177,7 @@ pub(super) fn resume<D: Disk>(disk: &D, dirs: &Dirs) -> Result<bool> {
     Ok(true)
 }
 
-/// Removes the marker. Call this once a leader's snapshot has been installed and the member has a database
-/// again.
+/// Removes the marker. Call this once the member has a leader's snapshot, or its own files again.
 pub(super) fn remove_marker<D: Disk>(disk: &D, dirs: &Dirs) -> Result<()> {
     let path = dirs.oxkeeper().join(names::RELEARN);
     let io = |e: std::io::Error| StorageError::io("cannot remove", &path, &e);

@@ -232,6 +232,11 @@ impl<D: Disk> Storage<D> {
         Ok(copy)
     }
 
+    /// Returns whether a set of [`replaced::last_copy`] has been begun, but has not received the files.
+    pub(crate) fn has_waiting_last_copy(&self) -> bool {
+        replaced::last_copy::is_waiting(&self.disk, &self.dirs)
+    }
+
     /// Returns a notice for each set or copy of old data that was deleted since the last call, other than by a purge.
     pub(crate) fn take_deletions(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.deletions)
@@ -455,6 +460,11 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Finishes a snapshot that was received from the leader, and makes it replace the existing history.
+    ///
+    /// # Errors
+    ///
+    /// [`StorageErrorKind::Full`] means that a last copy could not be moved, and is still the current history. Every
+    /// other error is fatal.
     pub fn install(
         &mut self,
         writer: SnapshotWriter<D>,

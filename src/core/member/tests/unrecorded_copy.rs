@@ -281,6 +281,62 @@ fn a_member_that_cannot_keep_its_files_leaves_them_alone_until_it_can() {
     }
 }
 
+/// Returns the names and contents of member 1's snapshots and logs, wherever they are.
+fn history_files(cluster: &Cluster) -> Vec<(PathBuf, Vec<u8>)> {
+    let disk = &cluster.disks[&1];
+    let is_history =
+        |path: &PathBuf| ["/log.", "/snapshot."].iter().any(|name| path.to_string_lossy().contains(name));
+    let files = disk.state().names.into_keys().filter(is_history);
+    files.map(|path| (path.clone(), disk.read_small(&path, 1 << 28).unwrap())).collect()
+}
+
+#[test]
+fn a_member_that_can_move_only_some_of_its_files_moves_them_back_and_waits() {
+    // A leader without any transaction sends a snapshot with the name of the first local one.
+    for (znodes, is_damaged, restarts) in
+        [(0, false, false), (0, false, true), (1, false, false), (0, true, false), (0, true, true)]
+    {
+        let mut cluster = with_data(2);
+        write_snapshot(&mut cluster);
+        remove_records(&cluster);
+        if is_damaged {
+            empty_epoch_file(&cluster);
+        }
+        replace_others(&mut cluster, 4, znodes);
+        let before = history_files(&cluster);
+        let target = Some("last-copy-1/version-2/log.200000001");
+        cluster.disks[&1].refuse_rename(target);
+        start_survivor(&mut cluster, 5000);
+        for _ in 0..25 {
+            cluster.check_space(1);
+            cluster.advance(1000);
+            assert!(!serves(&cluster) && cluster.servers[&1].member.shared().is_disk_full());
+        }
+        assert!(history_files(&cluster) == before && kept(&cluster).is_empty());
+
+        if restarts {
+            cluster.kill(1);
+            assert!(history_files(&cluster) == before, "the files are back durably");
+            // Recovery would fail if it had a move to complete.
+            cluster.disks[&1].refuse_rename(target);
+            start_survivor(&mut cluster, 5000);
+            assert!(!serves(&cluster) && history_files(&cluster) == before);
+        }
+        cluster.disks[&1].refuse_rename(None);
+        for _ in 0..15 {
+            cluster.check_space(1);
+            cluster.advance(1000);
+        }
+        assert!(serves(&cluster));
+        let after = history_files(&cluster);
+        for (path, bytes) in before {
+            let moved = path.to_string_lossy().replace("version-2", "last-copy-1/version-2");
+            assert!(after.contains(&(moved.into(), bytes)), "{}", path.display());
+        }
+        cluster.assert_converged();
+    }
+}
+
 /// Lets `members` serve one epoch for each entry of `creates`, in which a client creates that many znodes.
 fn serve_epochs(cluster: &mut Cluster, members: &[i64], name: &str, creates: &[u32]) {
     for (epoch, count) in (1..).zip(creates) {

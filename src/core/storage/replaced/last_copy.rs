@@ -120,6 +120,10 @@ pub fn incomplete<D: Disk>(disk: &D, dirs: &Dirs) -> io::Result<Option<Dirs>> {
     Ok(None)
 }
 
+pub(in crate::storage) fn is_waiting<D: Disk>(disk: &D, dirs: &Dirs) -> bool {
+    matches!(incomplete(disk, dirs), Ok(Some(_)))
+}
+
 /// Returns whether an entry of `version-2` with this name is a set, and so no part of the current history.
 pub fn is_set(name: &str) -> bool {
     name.starts_with(LAST_COPY_PREFIX)
