@@ -496,7 +496,7 @@ impl<D: Disk> MemberWorker<D> {
                 self.worker.storage_mut().preserve_before_resync(last).map_err(Into::into),
             )),
             DiskOp::SaveTail(ref tail) => {
-                Ok(DiskDone::TailSaved(self.worker.storage().save_tail(tail).map_err(Into::into)))
+                Ok(DiskDone::TailSaved(self.worker.storage_mut().save_tail(tail).map_err(Into::into)))
             }
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),

@@ -9,8 +9,8 @@
 //!   determine whether the record was damaged or its write was interrupted. The zxid is that of the last
 //!   valid record.
 
-use super::discarded::{Naming, list};
-use super::error::{Result, StorageError};
+use super::discarded::{Deletion, Naming, list};
+use super::error::{Notice, Result, StorageError};
 use super::log::format;
 use super::log::write::LogEntry;
 use super::names::{self, Dirs};
@@ -38,7 +38,12 @@ pub fn count_damaged<D: Disk>(disk: &D, dirs: &Dirs) -> usize {
 }
 
 /// Saves `entries` as a log file and returns its path. Entries beyond the size limit are omitted.
-pub(super) fn save_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries: &[E]) -> Result<PathBuf> {
+pub(super) fn save_replaced<D: Disk, E: LogEntry>(
+    disk: &D,
+    dirs: &Dirs,
+    entries: &[E],
+    deletions: &mut Vec<Notice>,
+) -> Result<PathBuf> {
     let mut bytes = format::header().to_vec();
     // Growing by doubling would take up to twice the memory, at a time when the member also builds a new tree.
     let size: usize = entries.iter().map(|entry| entry.bytes().len() + format::FRAME).sum();
@@ -49,7 +54,7 @@ pub(super) fn save_replaced<D: Disk, E: LogEntry>(disk: &D, dirs: &Dirs, entries
         }
         format::frame(entry.bytes(), &mut bytes);
     }
-    save(disk, dirs, names::LOG_PREFIX, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes)
+    save(disk, dirs, names::LOG_PREFIX, entries.first().map_or(Zxid::ZERO, LogEntry::zxid), &bytes, deletions)
 }
 
 /// Saves the bytes of `segment` from `offset` onward. `last` is the zxid of the last valid record before
@@ -60,6 +65,7 @@ pub(super) fn save_damaged<D: Disk>(
     segment: &Path,
     offset: u64,
     last: Zxid,
+    deletions: &mut Vec<Notice>,
 ) -> Result<PathBuf> {
     let unreadable = |e| StorageError::io("cannot read", segment, &e);
     let file = disk.open_read(segment).map_err(unreadable)?;
@@ -68,17 +74,24 @@ pub(super) fn save_damaged<D: Disk>(
     file.read_at(&mut bytes, offset).map_err(unreadable)?;
     // Trailing zeros are preallocated space and not worth saving.
     bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
-    save(disk, dirs, names::CUT_DAMAGED_PREFIX, last, &bytes)
+    save(disk, dirs, names::CUT_DAMAGED_PREFIX, last, &bytes, deletions)
 }
 
 /// Durably writes `bytes` to `<prefix><zxid>`, and removes the files with the lowest zxids if there are too
-/// many.
-fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &'static str, zxid: Zxid, bytes: &[u8]) -> Result<PathBuf> {
+/// many. Each removal is added to `deletions`, even if a later step fails.
+fn save<D: Disk>(
+    disk: &D,
+    dirs: &Dirs,
+    prefix: &'static str,
+    zxid: Zxid,
+    bytes: &[u8],
+    deletions: &mut Vec<Notice>,
+) -> Result<PathBuf> {
     let dir = directory(dirs);
     let path = dir.join(format!("{prefix}{:x}", zxid.0));
     // Every attempt uses the same temporary name, so that failed attempts cannot pile up.
     let incoming = dir.join(names::CUT_INCOMING);
-    let write = || -> io::Result<()> {
+    let mut write = || -> io::Result<()> {
         disk.create_dir_all(&dir)?;
         let _directory = disk.sync_dir(&dirs.oxkeeper())?;
         let _contents = disk.replace(&incoming, bytes)?;
@@ -86,6 +99,7 @@ fn save<D: Disk>(disk: &D, dirs: &Dirs, prefix: &'static str, zxid: Zxid, bytes:
         // existing copy.
         for (_, old) in list(disk, &dir, Naming::FileByZxid(prefix))?.iter().rev().skip(CUT_FILES - 1) {
             disk.remove(old)?;
+            deletions.push(Deletion::Superseded.notice(format_args!("the old data in {}", old.display())));
         }
         disk.rename(&incoming, &path)?;
         disk.sync_dir(&dir).map(drop)
@@ -105,13 +119,20 @@ mod tests {
     use crate::disk::mem::MemDisk;
 
     #[test]
-    fn only_the_newest_copies_are_kept() {
+    fn only_the_newest_copies_are_kept_and_each_deletion_is_reported() {
         let disk = MemDisk::new();
         let dirs = Dirs::new(Path::new("/z"), Path::new("/z"));
+        let mut deletions = Vec::new();
         for zxid in 1..=20 {
-            save(&disk, &dirs, names::CUT_DAMAGED_PREFIX, Zxid(zxid), b"tail").unwrap();
+            save(&disk, &dirs, names::CUT_DAMAGED_PREFIX, Zxid(zxid), b"tail", &mut deletions).unwrap();
         }
         let kept = list(&disk, &directory(&dirs), Naming::FileByZxid(names::CUT_DAMAGED_PREFIX)).unwrap();
         assert_eq!((kept.len(), kept[0].0), (CUT_FILES, 13));
+        let notice = |zxid: u8| {
+            format!(
+                "deleted the old data in /z/oxkeeper/cut/damaged.{zxid:x}, because enough newer data is kept"
+            )
+        };
+        assert_eq!(deletions, (1..=12).map(notice).map(Notice::info).collect::<Vec<_>>());
     }
 }

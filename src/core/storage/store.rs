@@ -243,8 +243,8 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Saves a copy of transactions that are about to be removed from the log. A failure is not fatal.
-    pub(crate) fn save_tail<E: LogEntry>(&self, entries: &[E]) -> Result<PathBuf> {
-        cut::save_replaced(&self.disk, &self.dirs, entries)
+    pub(crate) fn save_tail<E: LogEntry>(&mut self, entries: &[E]) -> Result<PathBuf> {
+        cut::save_replaced(&self.disk, &self.dirs, entries, &mut self.deletions)
     }
 
     /// Returns the zxid up to which the log is recorded as committed, or zero if there is no record or it

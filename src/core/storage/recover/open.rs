@@ -147,21 +147,17 @@ fn store_marks<D: Disk>(disk: &D, dirs: &Dirs, set: &mut MarkSet) -> Result<()> 
 
 fn save_damaged_tails<D: Disk>(disk: &D, dirs: &Dirs, x: &mut Examined) -> Result<()> {
     for segment in x.replay.segments.iter().filter(|segment| segment.tail == Tail::Torn) {
-        x.notices.push(Notice::info(
-            match cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last) {
-                Ok(path) => {
-                    format!(
-                        "a copy of the bytes removed from the end of the log is saved in {}",
-                        path.display()
-                    )
-                }
-                // The server must be able to start on a full disk, so it continues without the copy.
-                Err(e) if e.is_full() => {
-                    format!("cannot save a copy of the bytes removed from the end of the log: {e}")
-                }
-                Err(e) => return Err(e),
-            },
-        ));
+        let saved = cut::save_damaged(disk, dirs, &segment.path, segment.end, x.last, &mut x.notices);
+        x.notices.push(Notice::info(match saved {
+            Ok(path) => {
+                format!("a copy of the bytes removed from the end of the log is saved in {}", path.display())
+            }
+            // The server must be able to start on a full disk, so it continues without the copy.
+            Err(e) if e.is_full() => {
+                format!("cannot save a copy of the bytes removed from the end of the log: {e}")
+            }
+            Err(e) => return Err(e),
+        }));
     }
     Ok(())
 }
