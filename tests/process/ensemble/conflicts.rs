@@ -178,9 +178,12 @@ fn with_one_survivor() -> Group {
 fn empty_members_name_the_absent_voter_and_serve_without_it_only_on_command() {
     let _turn = run_beside_others();
     let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
-    plan.lines = ["preAllocSize=64", "tickTime=400", "initLimit=10"].map(str::to_owned).to_vec();
+    plan.lines = ["preAllocSize=64", "tickTime=400", "initLimit=10", "dataLogDir={home}/it's a log"]
+        .map(str::to_owned)
+        .to_vec();
     let mut group = Group::new(&plan).unwrap();
     (1..=2).for_each(|id| group.launch(id).unwrap());
+    let mut commands = Vec::new();
     let names_remedy =
         |text: &str| text.contains("waits for server.3,") && text.contains("resolve --keep local");
     for id in 1..=2 {
@@ -189,10 +192,16 @@ fn empty_members_name_the_absent_voter_and_serve_without_it_only_on_command() {
         });
         let shown = run(&mut group, id, &["status"], 1);
         assert!(names_remedy(&shown), "{shown}");
+        let printed = shown.lines().find_map(|line| line.split_once("is: oxkeeper ")).expect("a command").1;
+        assert!(group.member(id).log().contains(printed), "{shown}");
+        commands.push((id, format!("\"$0\" {printed}")));
     }
-    for id in 1..=2 {
+    for (id, pasted) in commands {
         group.member(id).stop();
-        assert!(run(&mut group, id, &["resolve", "--keep", "local"], 0).contains("an empty tree"));
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &pasted]).arg(ox::command(&[]).get_program());
+        let (status, output) = process::run(shell, None, SETTLE).unwrap();
+        assert!(status.success() && output.contains("an empty tree"), "{pasted}: {output}");
     }
     start_replacements(&mut group);
     group.join(3).unwrap();

@@ -173,7 +173,7 @@ fn parse(report: &str) -> Option<Vec<MemberProblem>> {
 /// Returns why the member cannot help to elect a leader.
 fn abstention(report: &str) -> Option<String> {
     let reason = report.lines().find_map(|line| line.strip_prefix(ABSTENTION_LABEL))?;
-    Some(reason.escape_debug().take(MAX_REASON_CHARS).collect())
+    Some(crate::types::text::escape(reason).chars().take(MAX_REASON_CHARS).collect())
 }
 
 pub(super) fn from_metrics(probe: &ProbeResult) -> Vec<MemberProblem> {

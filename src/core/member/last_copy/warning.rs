@@ -102,8 +102,9 @@ pub enum Abstention {
     /// The member is empty, and so are all voters that it has heard.
     #[error(
         "it has no data, and waits for {}, which may have some. Start every voter, because a new ensemble needs all \
-         of them once. If you cannot, and you want an empty tree, stop the waiting members and run oxkeeper resolve \
-         --keep local on each. To limit this wait in a script, add emptyMemberWait=20000 to zoo.cfg",
+         of them once. If you cannot, and you want an empty tree, stop each waiting member and run the command \
+         that it prints. To limit this wait in a script, add emptyMemberWait=20000 to zoo.cfg. This member's command \
+         is: oxkeeper resolve --keep local",
         list(.0)
     )]
     AwaitsFounders(BTreeSet<ServerId>),
@@ -118,6 +119,16 @@ pub enum Abstention {
     Unconfirmed,
     #[error(transparent)]
     EpochAhead(EpochWait),
+}
+
+impl Abstention {
+    /// Returns the message for the operator. If it ends with a command, `data_options` name the member's directories.
+    pub fn describe(&self, data_options: &str) -> String {
+        match self {
+            Abstention::AwaitsFounders(_) => format!("{self} {data_options}"),
+            _ => self.to_string(),
+        }
+    }
 }
 
 fn list(ids: &BTreeSet<ServerId>) -> String {

@@ -239,12 +239,13 @@ impl<D: Disk + Sync> MemberIo<D> {
         }
         self.metrics.record_commits(member.replica().committed());
         self.metrics.update_repair_state(member.needs_repair());
-        let abstention = member.abstention();
-        if let Some(reason) =
-            abstention.as_ref().filter(|reason| self.metrics.take_reminder(reason, clock::mono()))
-        {
-            warn!("this member cannot help to elect a leader: {reason}");
-        }
+        let abstention = member.abstention().map(|reason| {
+            let text = reason.describe(&super::membership::data_options(&self.dirs));
+            if self.metrics.take_reminder(&reason, clock::mono()) {
+                warn!("this member cannot help to elect a leader: {text}");
+            }
+            text
+        });
         self.status.set_abstention(abstention);
         self.metrics.update_lag(member.replica().apply_lag());
         self.metrics.update_cut_off(member.is_cut_off());

@@ -30,18 +30,24 @@ pub(crate) fn refuse_standalone(settings: &Settings) -> Result<(), ServerFailure
     if settings.quorum.is_distributed() || !member_record::exists(&RealDisk::new(), &dirs).unwrap_or(false) {
         return Ok(());
     }
+    let text = format!(
+        "this server is a member of an ensemble, but its configuration lists no other voter, so it would serve on \
+         its own and could grant the same locks as the ensemble; restore the server.N lines; to make it a standalone \
+         server instead, stop the other members or remove it from their clients' connect strings, and run: oxkeeper \
+         resolve --standalone {}",
+        data_options(&dirs)
+    );
+    Err(ServerFailure::config(None, text))
+}
+
+/// Returns the options with which a printed command finds `dirs`. Unlike `--config`, they do not depend on the
+/// server's working directory or environment.
+pub(super) fn data_options(dirs: &Dirs) -> String {
     let option = |name: &str, path: &Path| {
         let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         format!("--{name} {}", shell_word(&path.to_string_lossy()))
     };
     let mut options = vec![option("data-dir", dirs.data())];
     options.extend(dirs.are_separate().then(|| option("data-log-dir", dirs.data_log())));
-    let text = format!(
-        "this server is a member of an ensemble, but its configuration lists no other voter, so it would serve on \
-         its own and could grant the same locks as the ensemble; restore the server.N lines; to make it a standalone \
-         server instead, stop the other members or remove it from their clients' connect strings, and run: oxkeeper \
-         resolve --standalone {}",
-        options.join(" ")
-    );
-    Err(ServerFailure::config(None, text))
+    options.join(" ")
 }

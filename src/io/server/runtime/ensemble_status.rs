@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
-use crate::member::{Abstention, MemberStatus, RoleChange, TransferError};
+use crate::member::{MemberStatus, RoleChange, TransferError};
 use crate::os::clock;
 use crate::types::{Instant, ServerId, ServerRole, Zxid};
 use crate::zab::sites::PromotionReport;
@@ -63,7 +63,7 @@ pub(crate) struct EnsembleStatus {
     serving: AtomicBool,
     role: Mutex<CurrentRole>,
     status: Mutex<Option<MemberStatus>>,
-    abstention: Mutex<Option<Abstention>>,
+    abstention: Mutex<Option<String>>,
     ensemble: Mutex<Arc<Ensemble>>,
     /// Empty unless this member is the leader.
     learners: Mutex<Vec<LearnerSummary>>,
@@ -107,11 +107,11 @@ impl EnsembleStatus {
         *self.status.lock() = Some(status);
     }
 
-    pub(crate) fn set_abstention(&self, abstention: Option<Abstention>) {
+    pub(crate) fn set_abstention(&self, abstention: Option<String>) {
         *self.abstention.lock() = abstention;
     }
 
-    pub(crate) fn abstention(&self) -> Option<Abstention> {
+    pub(crate) fn abstention(&self) -> Option<String> {
         self.abstention.lock().clone()
     }
 

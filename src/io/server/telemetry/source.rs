@@ -175,7 +175,7 @@ impl StatusSource for WordSource<'_> {
     }
 
     fn abstention(&self) -> Option<String> {
-        Some(self.monitor.state().ensemble_status()?.abstention()?.to_string())
+        self.monitor.state().ensemble_status()?.abstention()
     }
 
     fn leases_without_fast_failover(&self) -> Option<bool> {
