@@ -92,9 +92,7 @@ pub struct MemberConfig {
     pub multi_address: bool,
     /// `standaloneEnabled`. If it is set, a reconfiguration must leave at least two voters.
     pub standalone_enabled: bool,
-    /// `selfRepair`. If it is set, an empty member finds out whether the other voters have data before it
-    /// votes.
-    pub self_repair: bool,
+    pub empty_vote: EmptyVote,
     /// `emptyMemberWait`: how long an empty member waits for unresponsive voters before it votes for a new
     /// ensemble. If this is `None`, it waits until every voter has answered or the operator ends the wait.
     pub empty_wait: Option<Duration>,
@@ -104,6 +102,34 @@ pub struct MemberConfig {
     pub election_hold: Duration,
     /// The seed for random delays and shuffles, supplied by the I/O layer.
     pub seed: u64,
+}
+
+/// When a member without data votes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum EmptyVote {
+    /// The other voters form no quorum without this member, as in an ensemble of two.
+    Immediate,
+    /// With `selfRepair=false`, it votes for any voter that has data. A new ensemble still needs all voters.
+    ForAnyData,
+    /// It first finds out which of the other voters have data.
+    AfterAllVoters,
+}
+
+impl EmptyVote {
+    pub fn of(settings: &Settings, me: ServerId) -> EmptyVote {
+        let QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
+        // For a member of the second site, use the voters that the ensemble has once that site is promoted.
+        let quorum = match second_site.contains(&me.0.cast_unsigned()) {
+            true => Quorum::new(&ensemble.promoted(second_site)),
+            false => Quorum::new(ensemble),
+        };
+        let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
+        match (quorum.contains_quorum(&others), settings.storage.self_repair) {
+            (false, _) => EmptyVote::Immediate,
+            (true, false) => EmptyVote::ForAnyData,
+            (true, true) => EmptyVote::AfterAllVoters,
+        }
+    }
 }
 
 impl MemberConfig {
@@ -145,7 +171,7 @@ impl MemberConfig {
             observer: false,
             multi_address: false,
             standalone_enabled: true,
-            self_repair: false,
+            empty_vote: EmptyVote::Immediate,
             empty_wait: None,
             record_commits: true,
             election_hold: Duration::from_secs(5),
@@ -205,7 +231,7 @@ impl MemberConfig {
             observer: quorum.peer_type == MemberKind::Observer,
             multi_address: quorum.multi_address_enabled,
             standalone_enabled: quorum.standalone_enabled,
-            self_repair: MemberConfig::can_self_repair(settings, me),
+            empty_vote: EmptyVote::of(settings, me),
             election_hold: millis(quorum.election_hold_ms),
             empty_wait: quorum.empty_member_wait.map(millis),
             ..MemberConfig::new(me, quorum.ensemble.clone(), replica, seed)
@@ -217,14 +243,7 @@ impl MemberConfig {
     /// Self-repair must be enabled, and the other voters must form a quorum without this member. Otherwise the
     /// others cannot establish which transactions were committed.
     pub fn can_self_repair(settings: &Settings, me: ServerId) -> bool {
-        let QuorumSettings { ensemble, second_site, .. } = &settings.quorum;
-        // For a member of the second site, use the voters that the ensemble has once that site is promoted.
-        let quorum = match second_site.contains(&me.0.cast_unsigned()) {
-            true => Quorum::new(&ensemble.promoted(second_site)),
-            false => Quorum::new(ensemble),
-        };
-        let others = quorum.voters().iter().copied().filter(|id| *id != me).collect();
-        settings.storage.self_repair && quorum.contains_quorum(&others)
+        EmptyVote::of(settings, me) == EmptyVote::AfterAllVoters
     }
 
     pub(super) fn membership(&self) -> Membership {

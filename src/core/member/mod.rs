@@ -65,7 +65,7 @@ mod transfer;
 mod tests;
 
 pub(crate) use config::Integrity;
-pub use config::{MemberConfig, MemberStart};
+pub use config::{EmptyVote, MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput, RoleChange};
 pub use last_copy::Abstention;
 pub use last_copy::LastCopyWarning;

@@ -8,7 +8,7 @@ use super::warning::{EpochWait, LastCopyWarning};
 use crate::lineage::{
     Authorship, Conflict, Fingerprint, HistorySummary, Lineage, LineageTracker, ReadableHistory,
 };
-use crate::member::config::MemberConfig;
+use crate::member::config::{EmptyVote, MemberConfig};
 use crate::member::timing::Timing;
 use crate::peer_proto::Notification;
 use crate::replica::{Divergence, TreeSource};
@@ -33,7 +33,7 @@ enum Provenance {
 #[derive(Debug)]
 pub(crate) struct HistoryGuard {
     me: ServerId,
-    self_repair: bool,
+    empty_vote: EmptyVote,
     /// Determines whether the data on disk may count in an election.
     state: HistoryState,
     /// Tracks the committed part of the log, which no leader may remove.
@@ -74,7 +74,7 @@ impl HistoryGuard {
         }
         HistoryGuard {
             me: config.me,
-            self_repair: config.self_repair,
+            empty_vote: config.empty_vote,
             state,
             committed,
             log,
@@ -160,7 +160,7 @@ impl HistoryGuard {
             history: &self.state,
             voters: &self.voters,
             quorums,
-            empty_voters_wait: self.self_repair,
+            empty_voters_wait: self.empty_vote != EmptyVote::Immediate,
         }
     }
 
@@ -314,7 +314,9 @@ impl HistoryGuard {
 
     /// Lets a member without data decide whether it may vote. Returns a warning about the outcome, if there is one.
     pub(crate) fn update_survey(&mut self, quorums: &Quorums, now: Instant) -> Option<LastCopyWarning> {
-        let is_wait_waived = self.lineage().is_wait_waived();
+        let votes_for_any_data = self.empty_vote == EmptyVote::ForAnyData
+            && matches!(&self.state, HistoryState::Empty(survey) if survey.has_candidate(quorums));
+        let is_wait_waived = self.lineage().is_wait_waived() || votes_for_any_data;
         let warning = self.state.survey()?.decide(self.me, quorums, is_wait_waived, now)?;
         Rule::BestCopyElected.mark_if(matches!(warning, LastCopyWarning::BestCopy(_)));
         Some(warning)

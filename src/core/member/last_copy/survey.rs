@@ -10,7 +10,7 @@
 //!      data or a nonzero epoch, in its own files or at any other member.
 //!    * After `oxkeeper resolve`, it ends when the running voters have had time to answer.
 //! 3. If every voter has answered and those with data do not form a quorum, the member votes for the most
-//!    recent copy, and logs a warning.
+//!    recent copy, and logs a warning. With `selfRepair=false`, it does not wait for absent voters first.
 //! 4. Otherwise, the member keeps abstaining, and joins the leader that the others elect.
 //!
 //! Rule 3 cannot lose data that still exists on some disk, because every voter has answered and the member
@@ -97,6 +97,13 @@ impl VoterSurvey {
 
     pub(crate) fn knows_of_data(&self) -> bool {
         self.knows_of_data
+    }
+
+    /// Returns whether a reachable voter votes for a history with data.
+    pub(crate) fn has_candidate(&self, quorums: &Quorums) -> bool {
+        self.claims
+            .iter()
+            .any(|(voter, claim)| quorums.is_voter(*voter) && matches!(claim, ElectionClaim::For(_)))
     }
 
     /// Returns the voters whose silence keeps this member from voting.

@@ -106,7 +106,7 @@ impl Member {
         let inheritance = CarryOver::from_window(CommitWindow::new(config.window, end, window));
         let membership = config.membership();
         let timing = Timing::new(&config);
-        let wait = config.self_repair.then(|| match config.empty_wait {
+        let wait = (config.empty_vote != super::EmptyVote::Immediate).then(|| match config.empty_wait {
             Some(wait) => SurveyWait::Until(now.mono + wait),
             None => SurveyWait::ForAll { grace_until: now.mono + timing.init_timeout },
         });

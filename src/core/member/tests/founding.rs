@@ -3,12 +3,13 @@
 use super::last_copy::{only_one_disk_left, relabel, restart};
 use super::*;
 use crate::lineage::Lineage;
+use crate::member::EmptyVote;
 
 /// Several times `initLimit`.
 const LONG_MS: u64 = 40_000;
 
 fn defaults(config: &mut MemberConfig) {
-    config.self_repair = true;
+    config.empty_vote = EmptyVote::AfterAllVoters;
 }
 
 fn awaits(ids: &[i64]) -> Option<Abstention> {
@@ -29,6 +30,19 @@ fn empty_members_wait_for_the_absent_voter_and_then_serve_its_data() {
         assert_eq!(cluster.elect(), 1);
         assert!(cluster.exists(3, "/kept"));
     });
+}
+
+#[test]
+fn without_self_repair_empty_members_found_no_ensemble_but_vote_for_any_data() {
+    let mut cluster = only_one_disk_left(5);
+    cluster.adjust = |config| config.empty_vote = EmptyVote::ForAnyData;
+    (2..=4).for_each(|id| cluster.start(id));
+    cluster.advance(LONG_MS);
+    assert_eq!(cluster.leader(), None);
+    assert_eq!(cluster.servers[&2].member.abstention(), awaits(&[1, 5]));
+    cluster.start(1);
+    assert_eq!(cluster.elect(), 1);
+    assert!(cluster.exists(4, "/kept"));
 }
 
 #[test]

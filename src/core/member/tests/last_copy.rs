@@ -12,7 +12,7 @@ const WAIT_MS: u64 = 10_000;
 
 /// Also sets `emptyMemberWait`, so that empty members can form an ensemble that the last copy has to withstand.
 pub(super) fn as_in_production(config: &mut MemberConfig) {
-    config.self_repair = true;
+    config.empty_vote = crate::member::EmptyVote::AfterAllVoters;
     config.empty_wait = Some(Duration::from_millis(WAIT_MS));
     config.record_commits = true;
 }

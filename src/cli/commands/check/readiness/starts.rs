@@ -2,14 +2,14 @@
 
 use super::action::{Readiness, Urgency};
 use crate::config::Settings;
-use crate::member::MemberConfig;
+use crate::member::EmptyVote;
 use crate::types::ServerId;
 
 pub(super) fn check(settings: &Settings, report: &mut Readiness) {
     let quorum = &settings.quorum;
     let Some(me) = quorum.my_id.filter(|_| quorum.ensemble.voters() > 1) else { return };
     // The remedy is no line to add, because a migration does not need it and it gives up the protection.
-    if MemberConfig::can_self_repair(settings, ServerId(me.cast_signed()))
+    if EmptyVote::of(settings, ServerId(me.cast_signed())) != EmptyVote::Immediate
         && quorum.empty_member_wait.is_none()
     {
         report.add(
@@ -48,7 +48,10 @@ mod tests {
     #[test]
     fn each_rule_is_named_only_where_it_applies() {
         assert_eq!(advice(3, |_| {}), ["first-start", "standalone-start"]);
-        assert_eq!(advice(3, |settings| settings.storage.self_repair = false), ["standalone-start"]);
+        assert_eq!(
+            advice(3, |settings| settings.storage.self_repair = false),
+            ["first-start", "standalone-start"]
+        );
         assert_eq!(advice(3, |settings| settings.quorum.empty_member_wait = Some(0)), ["standalone-start"]);
         assert_eq!(advice(2, |_| {}), ["standalone-start"]);
         assert!(advice(1, |_| {}).is_empty());
