@@ -394,6 +394,24 @@ mod tests {
     }
 
     #[test]
+    fn a_rewritten_configuration_keeps_its_group_and_gives_it_to_the_dynamic_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let zoo_cfg = dir.path().join("zoo.cfg");
+        std::fs::write(&zoo_cfg, "").unwrap();
+        let group = |file: &Path| file.metadata().unwrap().gid();
+        // Root can choose any group, and another account only one of its own. With a single one, nothing can change.
+        let own = rustix::process::getgroups().unwrap().into_iter().map(|group| group.as_raw());
+        let mut others = own.chain([group(&zoo_cfg) + 1]).filter(|other| *other != group(&zoo_cfg));
+        let changed = others.find(|other| std::os::unix::fs::chown(&zoo_cfg, None, Some(*other)).is_ok());
+        let expected = changed.unwrap_or(group(&zoo_cfg));
+        let disk = RealDisk::for_configuration(&zoo_cfg);
+        for file in [&zoo_cfg, &dir.path().join("zoo.cfg.dynamic.100000000")] {
+            let _synced = disk.replace(file, b"tickTime=1").unwrap();
+            assert_eq!(group(file), expected, "{}", file.display());
+        }
+    }
+
+    #[test]
     fn free_space_and_write_permission_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
