@@ -29,6 +29,11 @@ pub(crate) fn valid(id: &str) -> bool {
     }
 }
 
+/// Returns whether `address` is `network`, or is part of it if that has a prefix length.
+pub fn is_in_network(address: std::net::IpAddr, network: &str) -> bool {
+    matches(&address.to_string(), network)
+}
+
 /// Returns whether the client's address `held` matches the address or network `wanted`.
 pub(crate) fn matches(held: &str, wanted: &str) -> bool {
     let (addr, bits) = match wanted.split_once('/') {

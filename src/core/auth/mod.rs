@@ -28,6 +28,7 @@ pub(crate) use acl::{AclChecks, CheckOutcome};
 pub use acl::{is_super, masked};
 pub use digest::generate as generate_digest;
 pub use digest::may_reveal_password;
+pub use ip::is_in_network;
 
 pub use x509::identities as x509_identities;
 pub use x509::is_subject as is_x509_subject;

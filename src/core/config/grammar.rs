@@ -26,6 +26,7 @@ enum Term {
     Principal,
     Realm,
     Host,
+    Network,
     Client,
 }
 
@@ -46,6 +47,7 @@ impl Term {
             ["quorum", "auth", "allowedPrincipals"] => (Term::Principal, true),
             ["kerberos", "allowedRealms"] => (Term::Realm, true),
             [.., "allowedNames"] => (Term::Host, true),
+            ["quorum", "learnerAddresses"] => (Term::Network, true),
             _ => return None,
         })
     }
@@ -57,6 +59,7 @@ impl Term {
             Term::Principal => ("principal", "zookeeper/zk1.example.com@EXAMPLE.COM"),
             Term::Realm => ("realm", "EXAMPLE.COM"),
             Term::Host => ("host name or address", "zk1.example.com"),
+            Term::Network => ("IP address or network", "192.0.2.7 or 192.0.2.0/24"),
             Term::Client => ("client", "sasl:hbase, group:hadoop, x509:CN=ops,O=Example or digest:user:hash"),
         }
     }
@@ -68,6 +71,7 @@ impl Term {
             Term::Principal => |text| text == "*" || is_principal(text),
             Term::Realm => |text| is_word(text, ""),
             Term::Host => |text| is_word(text, "*:[]"),
+            Term::Network => is_network,
             Term::Client => {
                 // The parsers of the keys report a value that is not a selector at all.
                 let selectors = if is_list {
@@ -98,6 +102,12 @@ fn is_word(text: &str, also: &str) -> bool {
 /// Returns whether `text` ends with a colon, or with the permissions that follow one in an ACL.
 fn ends_like_an_acl(text: &str) -> bool {
     text.rsplit_once(':').is_some_and(|(_, last)| last.chars().all(|c| "cdrwa".contains(c)))
+}
+
+fn is_network(text: &str) -> bool {
+    let (address, bits) = text.split_once('/').unwrap_or((text, "0"));
+    let width = |address: std::net::IpAddr| if address.is_ipv4() { 32 } else { 128 };
+    address.parse().is_ok_and(|address| bits.parse::<u8>().is_ok_and(|bits| bits <= width(address)))
 }
 
 fn is_path(text: &str) -> bool {

@@ -102,6 +102,10 @@ pub trait Disk: Clone + Send + 'static {
     fn create_log(&self, path: &Path) -> io::Result<Self::File> {
         self.create_new(path)
     }
+    /// Like [`Disk::create_new`], for a file that only its owner may read.
+    fn create_private(&self, path: &Path) -> io::Result<Self::File> {
+        self.create_new(path)
+    }
     /// Renames a file atomically within one file system, replacing `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
@@ -170,6 +174,16 @@ pub trait Disk: Clone + Send + 'static {
     /// Atomically and durably creates or replaces a small file. A crash leaves either the old or the new
     /// contents.
     fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<Synced> {
+        self.replace_with(path, bytes, Self::create_new)
+    }
+
+    /// Like [`Disk::replace`], and creates the new file with `create`.
+    fn replace_with(
+        &self,
+        path: &Path,
+        bytes: &[u8],
+        create: fn(&Self, &Path) -> io::Result<Self::File>,
+    ) -> io::Result<Synced> {
         let mut tmp = PathBuf::from(path).into_os_string();
         tmp.push(".tmp");
         let tmp = PathBuf::from(tmp);
@@ -177,7 +191,7 @@ pub trait Disk: Clone + Send + 'static {
         if self.exists(&tmp)? {
             self.remove(&tmp)?;
         }
-        let mut file = self.create_new(&tmp)?;
+        let mut file = create(self, &tmp)?;
         file.write_all_at(bytes, 0)?;
         // Sync the contents before the rename, or a crash could leave an empty or partial file under the
         // final name. The directory sync then makes the rename itself durable.

@@ -10,6 +10,7 @@ use crate::limits::{
 use crate::lineage::{Conflict, LineageTracker, ReadableHistory};
 use crate::replica::{Divergence, RecoveredDatabase, ReplicaConfig, TreeCheck};
 use crate::types::capacity::buffer_within;
+use crate::types::session_secret::SecretKey;
 use crate::types::{ServerId, Zxid};
 use crate::zab::leader::LagLimits;
 use crate::zab::quorum::Quorum;
@@ -102,6 +103,10 @@ pub struct MemberConfig {
     pub election_hold: Duration,
     /// The seed for random delays and shuffles, supplied by the I/O layer.
     pub seed: u64,
+    /// The source of link tokens and of a new session secret. Without it, the member exchanges no bulletins.
+    pub entropy: Option<SecretKey>,
+    /// How long all members must have supported the automatic session secret before an existing ensemble makes one.
+    pub secret_delay: Duration,
 }
 
 /// When a member without data votes.
@@ -176,6 +181,8 @@ impl MemberConfig {
             record_commits: true,
             election_hold: Duration::from_secs(5),
             seed,
+            entropy: None,
+            secret_delay: Duration::ZERO,
         }
     }
 
@@ -233,6 +240,7 @@ impl MemberConfig {
             standalone_enabled: quorum.standalone_enabled,
             empty_vote: EmptyVote::of(settings, me),
             election_hold: millis(quorum.election_hold_ms),
+            secret_delay: quorum.session_secret_delay,
             empty_wait: quorum.empty_member_wait.map(millis),
             ..MemberConfig::new(me, quorum.ensemble.clone(), replica, seed)
         }

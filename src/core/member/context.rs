@@ -3,6 +3,7 @@
 //! Configuration changes are also applied here, because they must update the membership, the election and the
 //! tree together.
 
+use super::bulletins::state::{Bulletins, SecretKeeper};
 use super::config::MemberConfig;
 use super::io::{MemberOutput, RoleChange};
 use super::last_copy::{HistoryGuard, Situation};
@@ -45,6 +46,8 @@ pub(super) struct MemberContext {
     pub stranded: StrandedLearners,
     pub transfer: TransferRequest,
     pub succession: Succession,
+    pub bulletins: Bulletins,
+    pub secret_keeper: SecretKeeper,
     pub random: SplitMix64,
     pub outbox: MemberOutbox,
 }

@@ -80,6 +80,7 @@ impl DiskWatchdog {
             | DiskOp::CopyOrKeepFiles(_)
             | DiskOp::CopyHistory(_)
             | DiskOp::SaveTail(_)
+            | DiskOp::StoreSecret(_)
             | DiskOp::SaveDivergence(_) => PendingDiskOp::Long,
             // `Find` runs on another thread, and the others have no completion, so none of them shows whether
             // the disk queue is making progress.
@@ -129,6 +130,7 @@ impl DiskWatchdog {
             | DiskDone::FilesCopiedOrKept(_)
             | DiskDone::HistoryCopied(_)
             | DiskDone::TailSaved(_)
+            | DiskDone::SecretStored(_)
             | DiskDone::DivergenceSaved(_) => {
                 if let Some(at) = self.pending.iter().position(|op| *op == PendingDiskOp::Long) {
                     self.pending.remove(at);

@@ -9,6 +9,7 @@ use super::reasons::{LinkEnd, RoleChangeReason, TransferError};
 use crate::config::quorum::Ensemble;
 use crate::peer_proto::{Heartbeat, Notification, Packet, Probe};
 use crate::replica::{DiskDone, DiskOp, Input};
+use crate::types::session_secret::SecretStage;
 use crate::types::{LinkId, ServerId, ServerRole, Zxid};
 use crate::zab::sites::{Promotion, PromotionReport};
 use bytes::Bytes;
@@ -37,6 +38,8 @@ pub enum MemberInput {
         /// The remote address, for log messages.
         from: String,
     },
+    /// The learner on an accepted link is known to be a listed member. See [`crate::zab::admission`].
+    LinkVerified { link: LinkId },
     /// A link was lost, or could not be established.
     LinkDown { link: LinkId, why: String },
     /// A packet arrived.
@@ -61,6 +64,8 @@ pub enum MemberInput {
     Transfer { to: Option<ServerId> },
     /// A request to make this member's site the active one.
     Promote(Promotion),
+    /// A request to retire the automatic session secret.
+    RetireSecret,
     /// The server is shutting down. A leader first transfers the leadership. The member takes no new role
     /// afterwards.
     Stop,
@@ -93,6 +98,10 @@ pub enum MemberOutput {
     Role(RoleChange),
     /// Log a warning that needs the operator's attention.
     Warning(LastCopyWarning),
+    /// Log that the master keeps this learner waiting, because it does not recognize it as a member.
+    NotAdmitted,
+    /// Log that the automatic session secret has a new key or stage.
+    SecretChanged(SecretStage),
     /// Store a configuration. This must be finished before any later output is executed.
     NewConfig {
         ensemble: Ensemble,

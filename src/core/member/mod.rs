@@ -28,6 +28,7 @@
 //! | `context` | the state that outlives a phase |
 //! | `last_copy` | additional rules for lost or damaged disks, which ZAB does not consider |
 //! | `stranded` | the ZooKeeper learners that may have stayed with an earlier leader |
+//! | `bulletins` | the exchange about the session secret and about latch owners |
 //! | `links` | the sending side of the connections between a leader and its learners |
 //!
 //! # Invariants
@@ -42,6 +43,7 @@
 //!   log.
 //! * A member whose tree has diverged from the ensemble's replaces the tree before it votes again.
 
+mod bulletins;
 mod config;
 mod context;
 mod disk_watch;
@@ -64,6 +66,7 @@ mod transfer;
 #[cfg(test)]
 mod tests;
 
+pub use bulletins::state::SecretProgress;
 pub(crate) use config::Integrity;
 pub use config::{EmptyVote, MemberConfig, MemberStart};
 pub use io::{LinkItem, MemberInput, MemberOutput, RoleChange};

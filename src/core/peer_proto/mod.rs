@@ -9,6 +9,7 @@
 //! * The formats are compatible in both directions with ZooKeeper 3.4 to 3.9.
 
 pub mod auth_packet;
+mod bulletin;
 pub mod codec;
 mod error;
 mod heartbeat;
@@ -20,6 +21,8 @@ pub mod payload;
 mod ping;
 mod probe;
 
+pub(crate) use bulletin::{Bulletin, DoubtList};
+pub use bulletin::{LinkToken, NOT_ADMITTED};
 pub use error::BadPacket;
 pub use heartbeat::Heartbeat;
 pub(crate) use heartbeat::HistoryPosition;

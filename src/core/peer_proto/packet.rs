@@ -52,10 +52,12 @@ pub enum PacketKind {
     AckEpoch = 18,
     /// Leader to observer: a committed reconfiguration, with the leader of the new configuration.
     InformAndActivate = 19,
+    /// Both directions, and only between Oxkeeper members: a [bulletin](super::Bulletin).
+    Bulletin = 0x4f58,
 }
 
 impl PacketKind {
-    /// All packet types, ordered by their number.
+    /// ZooKeeper's packet types, ordered by their number.
     pub const ALL: [PacketKind; 19] = [
         PacketKind::Request,
         PacketKind::Proposal,
@@ -85,6 +87,9 @@ impl PacketKind {
 
     /// Decodes a packet type, or returns `None` if the number is unknown.
     pub fn from_number(number: i32) -> Option<PacketKind> {
+        if number == PacketKind::Bulletin.number() {
+            return Some(PacketKind::Bulletin);
+        }
         let at = usize::try_from(number).ok()?.checked_sub(1)?;
         PacketKind::ALL.get(at).copied()
     }

@@ -11,6 +11,7 @@ use super::input::{RecoveredDatabase, StorageState};
 use crate::disk::Durable;
 use crate::lineage::{Conflict, Lineage};
 use crate::types::room::FreeSpace;
+use crate::types::session_secret::AutomaticSecret;
 use crate::types::{Generation, LinkId, Zxid};
 use crate::zab::{LogView, Proposal};
 use std::path::PathBuf;
@@ -64,6 +65,8 @@ pub enum DiskOp {
     },
     /// Saves the evidence of a divergence to a file. An error does not count as a disk failure.
     SaveDivergence(Box<Divergence>),
+    /// Writes the automatic session secret. An error does not count as a disk failure.
+    StoreSecret(AutomaticSecret),
     /// Reports where the log ends, after a role has ended. Appends that are still waiting for disk space are
     /// discarded, together with all operations between them and this one.
     Settle,
@@ -136,6 +139,8 @@ pub enum DiskDone {
     HistoryCopied(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::SaveTail`]: the path of the saved transactions.
     TailSaved(Result<PathBuf, SaveError>),
+    /// The result of [`DiskOp::StoreSecret`].
+    SecretStored(Result<Durable<AutomaticSecret>, SaveError>),
     /// The result of [`DiskOp::Settle`].
     Settled {
         /// The end of the log. No write is in flight.

@@ -47,6 +47,7 @@ mod context;
 mod digest_state;
 mod input;
 mod io;
+mod latches;
 mod lease;
 mod machine;
 mod memory_guard;

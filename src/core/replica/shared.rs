@@ -21,6 +21,7 @@
 
 use super::config::ReplicaConfig;
 use super::conn::Conn;
+use super::latches::{Doubts, ParkedTotals};
 use super::lease::{Connectivity, Lease};
 use super::observe::{Event, Observe};
 use super::store::Store;
@@ -54,6 +55,8 @@ pub struct Shared {
     /// No other lock is taken while this one is held.
     pub(super) former_holders: Mutex<FormerHolders>,
     pub(crate) lease: Lease,
+    pub(super) doubts: Doubts,
+    pub(super) parked: ParkedTotals,
     /// Whether the store is an empty placeholder: see [`Replica::make_room_for_tree`](super::Replica::make_room_for_tree).
     /// It is set before the placeholder is installed, and cleared after it has been replaced.
     pub(super) is_tree_released: AtomicBool,
@@ -102,6 +105,8 @@ impl Shared {
             sessions: Mutex::new(sessions),
             former_holders: Mutex::default(),
             lease,
+            doubts: Doubts::default(),
+            parked: ParkedTotals::default(),
             is_tree_released: AtomicBool::new(false),
             is_disk_full: AtomicBool::new(false),
             outstanding: AtomicUsize::new(0),
@@ -229,7 +234,11 @@ impl Shared {
     /// Returns whether more than `limit` requests, or too many bytes, are in flight. If so, the server stops
     /// reading from connections that already have a request in flight.
     pub fn is_full(&self, limit: usize) -> bool {
-        self.outstanding() > limit || self.outstanding_bytes.load(Ordering::Relaxed) > OUTSTANDING_BYTES
+        let exceeds = |all: &AtomicUsize, parked: &AtomicUsize, limit: usize| {
+            all.load(Ordering::Relaxed) > limit.saturating_add(parked.load(Ordering::Relaxed))
+        };
+        exceeds(&self.outstanding, &self.parked.requests, limit)
+            || exceeds(&self.outstanding_bytes, &self.parked.large_bytes, OUTSTANDING_BYTES)
     }
 
     /// Counts a request of size `bytes` as in flight before it is passed to the core.

@@ -74,10 +74,14 @@ pub(super) enum Task {
     SessionExpiry,
     /// Find and delete empty containers and expired TTL nodes.
     NodeExpiry,
+    /// Review the doubts about latch owners, and release the requests that waited for them.
+    Latches,
+    /// Close the connections whose passwords come from a retired secret.
+    PasswordRenewal,
 }
 
 impl Task {
-    pub(crate) const ALL: [Task; 7] = [
+    pub(crate) const ALL: [Task; 9] = [
         Task::Commits,
         Task::HeldReads,
         Task::Cleanup,
@@ -85,6 +89,8 @@ impl Task {
         Task::Admission,
         Task::SessionExpiry,
         Task::NodeExpiry,
+        Task::Latches,
+        Task::PasswordRenewal,
     ];
 
     /// Returns the units of work that the task may do in one turn. A task whose share is 0 handles a fixed
@@ -93,7 +99,7 @@ impl Task {
         match self {
             Task::Commits => STEP_WORK,
             Task::HeldReads | Task::Admission | Task::SessionExpiry => STEP_WORK / 2,
-            Task::Cleanup | Task::WatchSweep | Task::NodeExpiry => 0,
+            Task::Cleanup | Task::WatchSweep | Task::NodeExpiry | Task::Latches | Task::PasswordRenewal => 0,
         }
     }
 }

@@ -23,11 +23,16 @@ impl SessionIdGenerator {
         SessionIdGenerator { next: (u64::from(server) << 56 | time) as i64 }
     }
 
-    /// Returns the next id. It is never 0, which means "no session".
+    /// Returns the next id. It is never 0, which means "no session", and never looks protected.
     pub(crate) fn next_id(&mut self) -> SessionId {
-        let id = self.next;
+        let id = self.peek();
         self.next = self.next.wrapping_add(1);
-        if id == 0 { self.next_id() } else { SessionId(id) }
+        if id == SessionId::NONE { self.next_id() } else { id }
+    }
+
+    pub(crate) fn peek(&self) -> SessionId {
+        let id = SessionId(self.next);
+        if id.is_protected() { id.untagged() } else { id }
     }
 }
 
@@ -82,5 +87,6 @@ mod tests {
         let later = SessionIdGenerator::new(1, 1_700_000_000_001).next_id();
         assert!(later > a);
         assert_eq!(SessionIdGenerator::new(0, 0).next_id(), SessionId(1));
+        assert!(!SessionIdGenerator::new(1, 2_100_000_000_000).next_id().is_protected());
     }
 }

@@ -23,5 +23,6 @@ pub(crate) use outages::Outages;
 pub(crate) use reports::{LearnerReport, LearnerReports};
 pub use secrets::SessionPasswords;
 pub use secrets::SessionSecrets;
+pub(crate) use secrets::{PasswordCheck, PasswordOrigin};
 pub use tracker::EXPIRED_TIMEOUT;
 pub(crate) use tracker::{Session, SessionTracker};

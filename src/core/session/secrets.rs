@@ -1,4 +1,4 @@
-//! Derives session passwords from the secrets in `sessionSecret.file`.
+//! Derives session passwords from the secrets in `sessionSecret.file`, or from the automatic secret.
 //!
 //! Passwords are not stored, so every member must know every secret that a client's password may come from. Each
 //! connect response has a password from the first secret, which is how clients move off an older one.
@@ -6,13 +6,14 @@
 use super::id::password;
 use crate::config::Secret;
 use crate::limits::PASSWORD_LENGTH;
-use crate::types::SessionId;
+use crate::types::session_secret::{AutomaticSecret, SecretStage};
+use crate::types::{SessionId, mutant};
 use parking_lot::RwLock;
 use sha3::{Digest as _, Sha3_256};
 use std::sync::atomic::{AtomicBool, Ordering};
 use subtle::ConstantTimeEq as _;
 
-/// The line that stands for ZooKeeper's computation.
+/// The line that stands for ZooKeeper's computation and, for a protected session, for the automatic secret.
 const ZOOKEEPER: &str = "zookeeper";
 const MIN_SECRET_LENGTH: usize = 32;
 /// A wrong password costs the core one hash for each secret.
@@ -47,19 +48,28 @@ impl Derivation {
     }
 }
 
-/// The contents of `sessionSecret.file`. The list is never empty.
-#[derive(Debug, PartialEq, Eq)]
-pub struct SessionSecrets(Vec<Derivation>);
-
-impl Default for SessionSecrets {
-    fn default() -> SessionSecrets {
-        SessionSecrets(vec![Derivation::ZooKeeper])
-    }
+fn automatic_password(secret: &AutomaticSecret, id: SessionId) -> [u8; PASSWORD_LENGTH] {
+    let hash = secret.key.derive("password", id.0);
+    std::array::from_fn(|at| hash[at])
 }
 
+/// The contents of `sessionSecret.file`. The list is empty only if there is no such file.
+#[derive(Debug, PartialEq, Eq, Default)]
+pub struct SessionSecrets(Vec<Derivation>);
+
 impl SessionSecrets {
+    /// Returns at least one derivation.
+    fn derivations(&self) -> &[Derivation] {
+        static WITHOUT_FILE: [Derivation; 1] = [Derivation::ZooKeeper];
+        if self.0.is_empty() { &WITHOUT_FILE } else { &self.0 }
+    }
+
+    fn has_default(&self) -> bool {
+        self.derivations().contains(&Derivation::ZooKeeper)
+    }
+
     pub fn fingerprints(&self) -> Vec<u32> {
-        self.0.iter().map(Derivation::fingerprint).collect()
+        self.derivations().iter().map(Derivation::fingerprint).collect()
     }
 
     /// Returns whether every secret is in hexadecimal or Base64. Any other may include a comment or a second secret.
@@ -91,22 +101,41 @@ impl SessionSecrets {
     }
 }
 
+/// Where a client's password has come from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct PasswordOrigin {
+    /// The fingerprint of the line of `sessionSecret.file`.
+    pub fingerprint: u32,
+    pub is_automatic: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum PasswordCheck {
+    Right,
+    Wrong,
+    /// Another member may know more about the automatic secret, and accept the password.
+    Undecided,
+}
+
 /// Issues and verifies session passwords with the secrets that are in effect.
 #[derive(Debug, Default)]
 pub struct SessionPasswords {
     secrets: RwLock<SessionSecrets>,
     has_changed: AtomicBool,
+    /// This is locked after `secrets`.
+    automatic: RwLock<Option<AutomaticSecret>>,
+    has_outdated: AtomicBool,
 }
 
 impl SessionPasswords {
     pub fn new(secrets: SessionSecrets) -> SessionPasswords {
-        SessionPasswords { secrets: RwLock::new(secrets), has_changed: AtomicBool::new(false) }
+        SessionPasswords { secrets: RwLock::new(secrets), ..SessionPasswords::default() }
     }
 
     /// Replaces the secrets, and returns whether they differ from the previous ones.
     pub fn replace(&self, secrets: SessionSecrets) -> bool {
         let mut current = self.secrets.write();
-        let differs = *current != secrets;
+        let differs = current.derivations() != secrets.derivations();
         *current = secrets;
         self.has_changed.fetch_or(differs, Ordering::Relaxed);
         differs
@@ -117,26 +146,86 @@ impl SessionPasswords {
         self.has_changed.load(Ordering::Relaxed)
     }
 
-    /// Returns the password of a session, and the fingerprint of the secret that it comes from.
-    pub(crate) fn issue(&self, id: SessionId) -> ([u8; PASSWORD_LENGTH], u32) {
+    pub fn has_file(&self) -> bool {
+        !self.secrets.read().0.is_empty()
+    }
+
+    pub fn automatic(&self) -> Option<AutomaticSecret> {
+        *self.automatic.read()
+    }
+
+    /// Replaces the automatic secret, and returns whether it differs from the previous one.
+    pub fn set_automatic(&self, secret: AutomaticSecret) -> bool {
+        let previous = self.automatic.write().replace(secret);
+        if secret.is_retired() && previous.is_some_and(|previous| !previous.is_retired()) {
+            self.has_outdated.store(true, Ordering::Release);
+        }
+        previous != Some(secret)
+    }
+
+    /// Returns whether connections may still have passwords from the automatic secret, although it is retired.
+    #[inline]
+    pub fn has_outdated(&self) -> bool {
+        self.has_outdated.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn finish_renewal(&self) {
+        self.has_outdated.store(false, Ordering::Release);
+    }
+
+    /// Returns whether a new session gets a protected id.
+    pub(crate) fn protects_new_sessions(&self, is_member: bool) -> bool {
+        let is_in_effect = |secret: AutomaticSecret| match secret.stage {
+            SecretStage::Held => !is_member || mutant::on("secret-used-before-stored"),
+            SecretStage::InUse => true,
+            SecretStage::Retired => false,
+        };
+        !self.has_file() && self.automatic().is_some_and(is_in_effect)
+    }
+
+    /// Returns the automatic secret if it protects the session `id`.
+    fn protecting(&self, id: SessionId) -> Option<AutomaticSecret> {
+        self.automatic().filter(|secret| id.is_protected() && !secret.is_retired())
+    }
+
+    pub(crate) fn issue(&self, id: SessionId) -> ([u8; PASSWORD_LENGTH], PasswordOrigin) {
         let secrets = self.secrets.read();
-        (secrets.0[0].password(id), secrets.0[0].fingerprint())
+        let first = &secrets.derivations()[0];
+        let automatic = self.protecting(id).filter(|_| *first == Derivation::ZooKeeper);
+        let origin = PasswordOrigin { fingerprint: first.fingerprint(), is_automatic: automatic.is_some() };
+        (automatic.map_or_else(|| first.password(id), |secret| automatic_password(&secret, id)), origin)
     }
 
-    pub(crate) fn accepts(&self, id: SessionId, presented: &[u8]) -> bool {
-        self.secrets.read().0.iter().any(|secret| presented.ct_eq(&secret.password(id)).into())
-    }
-
-    /// Returns whether only passwords from secrets are accepted.
-    pub(crate) fn are_secret(&self) -> bool {
-        !self.secrets.read().0.contains(&Derivation::ZooKeeper)
-    }
-
-    /// Returns whether only passwords from secrets are accepted, and `fingerprint` is that of one of these secrets.
-    pub(crate) fn proves_ownership(&self, fingerprint: u32) -> bool {
+    pub(crate) fn check(&self, id: SessionId, presented: &[u8]) -> PasswordCheck {
+        let is = |password: [u8; PASSWORD_LENGTH]| bool::from(presented.ct_eq(&password));
         let secrets = self.secrets.read();
-        !secrets.0.contains(&Derivation::ZooKeeper)
-            && secrets.0.iter().any(|secret| secret.fingerprint() == fingerprint)
+        let needs_secret = id.is_protected() && secrets.has_default();
+        let mut listed =
+            secrets.derivations().iter().filter(|it| !(needs_secret && **it == Derivation::ZooKeeper));
+        if listed.any(|derivation| is(derivation.password(id))) {
+            return PasswordCheck::Right;
+        }
+        match self.automatic() {
+            _ if !needs_secret => PasswordCheck::Wrong,
+            None if mutant::on("member-without-secret-expires") => PasswordCheck::Wrong,
+            None => PasswordCheck::Undecided,
+            Some(secret) if is(automatic_password(&secret, id)) => PasswordCheck::Right,
+            Some(_) if !is(password(id)) => PasswordCheck::Wrong,
+            Some(secret) if secret.is_retired() || mutant::on("computed-password-accepted") => {
+                PasswordCheck::Right
+            }
+            Some(_) => PasswordCheck::Undecided,
+        }
+    }
+
+    /// Returns whether only passwords from secrets are accepted for the session `id`.
+    pub fn is_secret(&self, id: SessionId) -> bool {
+        !self.secrets.read().has_default() || self.protecting(id).is_some()
+    }
+
+    /// Returns whether [`SessionPasswords::is_secret`] holds, and `fingerprint` is that of an accepted secret.
+    pub(crate) fn proves_ownership(&self, id: SessionId, fingerprint: u32) -> bool {
+        self.is_secret(id) && self.fingerprints().contains(&fingerprint)
     }
 
     /// Returns the fingerprints of the secrets, beginning with the one that issues passwords.
@@ -158,12 +247,48 @@ mod tests {
         let id = SessionId(7);
         let (issued, _) = passwords.issue(id);
         assert_eq!(u128::from_be_bytes(issued), 0xbbc55d983483f3d7c005ba732e2f84bb);
-        assert!(passwords.accepts(id, &issued) && !passwords.accepts(SessionId(8), &issued));
+        assert_eq!(passwords.check(id, &issued), PasswordCheck::Right);
+        assert_eq!(passwords.check(SessionId(8), &issued), PasswordCheck::Wrong);
         for wrong in [&issued[..15], &issued[..0], &password(id)[..]] {
-            assert!(!passwords.accepts(id, wrong));
+            assert_eq!(passwords.check(id, wrong), PasswordCheck::Wrong);
         }
         assert!(!format!("{passwords:?}").contains(SECRET));
         assert_eq!(SessionPasswords::default().issue(id).0, password(id));
+    }
+
+    #[test]
+    fn the_id_decides_whether_the_automatic_secret_applies() {
+        use PasswordCheck::{Right, Undecided, Wrong};
+        mutant::assert_detects(&["member-without-secret-expires", "computed-password-accepted"], || {
+            let secret = AutomaticSecret::held(crate::types::session_secret::SecretKey([3; 32]));
+            let old = SessionId(7);
+            let id = old.protected();
+            let issued = automatic_password(&secret, id);
+            let passwords = SessionPasswords::default();
+            let checks = || [issued, password(id), [0; 16]].map(|presented| passwords.check(id, &presented));
+            assert_eq!(checks(), [Undecided; 3]);
+
+            passwords.set_automatic(secret);
+            assert!(passwords.protects_new_sessions(false) && !passwords.protects_new_sessions(true));
+            assert_eq!((passwords.issue(id).0, checks()), (issued, [Right, Undecided, Wrong]));
+            assert_eq!(
+                (passwords.issue(old).0, passwords.check(old, &password(old))),
+                (password(old), Right)
+            );
+            assert!(passwords.is_secret(id) && !passwords.is_secret(old));
+
+            passwords.replace(SessionSecrets::parse(&format!("{SECRET}\nzookeeper")).unwrap());
+            assert!(!passwords.protects_new_sessions(false) && passwords.issue(id).0 != issued);
+            assert_eq!(
+                (checks(), passwords.check(id, &passwords.issue(id).0)),
+                ([Right, Undecided, Wrong], Right)
+            );
+
+            passwords.replace(SessionSecrets::default());
+            passwords.set_automatic(secret.advanced_to(SecretStage::Retired));
+            assert_eq!((passwords.issue(id).0, checks()), (password(id), [Right, Right, Wrong]));
+            assert!(passwords.has_outdated() && !passwords.protects_new_sessions(false));
+        });
     }
 
     #[test]

@@ -25,6 +25,7 @@ use super::{cut, install, preserve, purge, replaced, set_aside, truncate};
 use crate::disk::{Disk, DiskFile, Durable, Synced};
 use crate::lineage::{Conflict, Lineage};
 use crate::types::room::FreeSpace;
+use crate::types::session_secret::AutomaticSecret;
 use crate::types::{Generation, Zxid, mutant};
 use std::path::PathBuf;
 
@@ -413,6 +414,11 @@ impl<D: Disk> Storage<D> {
     /// must stay as they are.
     pub(crate) fn writable_files(&self) -> Option<(D, Dirs)> {
         self.damaged.is_none().then(|| (self.disk.clone(), self.dirs.clone()))
+    }
+
+    /// Writes the automatic session secret. The file is not part of the history, so damage does not prevent that.
+    pub(crate) fn store_secret(&self, secret: AutomaticSecret) -> Result<Durable<AutomaticSecret>> {
+        super::session_secret::store(&self.disk, &self.dirs, secret)
     }
 
     /// Returns a reader that can be used on any thread while this storage appends. It shares this storage's

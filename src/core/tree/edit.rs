@@ -104,7 +104,7 @@ impl Tree {
     /// Adds a newly inserted node to the data size, the owner index and the tree digest.
     fn register_node(&mut self, id: u32, path: &str) {
         self.path_units += java_length(path.as_bytes()) as u64;
-        self.owners.add(id, self.cfg.owner(self.store.node(id).owner));
+        self.owners.add(id, self.cfg.owner(self.store.node(id).owner), self.store.name(id));
         self.add_to_digest(id);
     }
 
@@ -115,14 +115,14 @@ impl Tree {
         let old = self.store.node(id);
         let owner = old.owner;
         let slot = old.acl;
-        self.owners.remove(id, self.cfg.owner(owner));
+        self.owners.remove(id, self.cfg.owner(owner), self.store.name(id));
         self.acls.release(slot);
         self.store.set_data(id, record.data);
         let digest = self.digest_of(record.path, record.data, &record.stat);
         let node = self.store.node_mut(id);
         node.set_stat(&record.stat);
         (node.digest, node.acl) = (digest, new.acl);
-        self.owners.add(id, self.cfg.owner(new.owner));
+        self.owners.add(id, self.cfg.owner(new.owner), self.store.name(id));
         self.add_to_digest(id);
     }
 
@@ -300,7 +300,7 @@ impl Tree {
         let owner = node.owner;
         let slot = node.acl;
         let bytes = node.data_len().unwrap_or(0) as i64;
-        self.owners.remove(id, self.cfg.owner(owner));
+        self.owners.remove(id, self.cfg.owner(owner), self.store.name(id));
         self.path_units -= java_length(path.as_bytes()) as u64;
         self.store.detach(id);
         self.quota_deleted(path);

@@ -226,6 +226,7 @@ impl TreeBuilder {
         assert_eq!(tree.store.allocated_ids(), self.next_id, "every node has been linked");
         tree.store.swap_payloads(&mut self.payloads);
         tree.path_units += self.path_units;
+        tree.owners.index_latches(|id| tree.store.name(id));
         tree.setup_quotas();
         tree.acls.purge_unused();
         tree.last_zxid = last_zxid;
@@ -251,6 +252,16 @@ mod tests {
             builder.node(&node(path))?;
         }
         builder.finish(Zxid(5))
+    }
+
+    #[test]
+    fn a_loaded_tree_knows_its_latch_owners() {
+        let mut builder = TreeBuilder::new(TreeConfig::default());
+        for (path, ephemeral_owner) in [("", 0), ("/lock", 7), ("/_c_1-latch-0000000000", 8)] {
+            let stat = StatPersisted { ephemeral_owner, ..StatPersisted::default() };
+            builder.node(&SnapshotNode { stat, ..node(path) }).unwrap();
+        }
+        assert!(builder.finish(Zxid(5)).unwrap().latch_owners().map(|owner| owner.0).eq([8]));
     }
 
     #[test]

@@ -67,6 +67,7 @@ pub use usage::{SessionScan, UsageScan};
 pub use view::NodeView;
 pub(crate) use view::PathBuffer;
 
+use crate::types::SessionId;
 use crate::types::{Owner, Zxid, mutant};
 use acl::AclTable;
 use apply::{CloseProgress, MultiProgress};
@@ -315,6 +316,16 @@ impl Tree {
     /// Returns the paths of a session's ephemeral nodes.
     pub fn ephemerals(&self, session: i64) -> impl Iterator<Item = String> + '_ {
         self.ephemeral_nodes(session).map(|node| node.path())
+    }
+
+    /// Returns the sessions that own a znode of Curator's `LeaderLatch`, in ascending order.
+    pub(crate) fn latch_owners(&self) -> impl Iterator<Item = SessionId> + '_ {
+        self.owners.latches().keys().copied().map(SessionId)
+    }
+
+    #[inline]
+    pub(crate) fn owns_latch(&self, session: SessionId) -> bool {
+        self.owners.latches().contains_key(&session.0)
     }
 
     /// Returns a session's ephemeral nodes in order of node ID.

@@ -14,6 +14,34 @@ impl SessionId {
     /// The ID that means "no session". It appears in transactions that the server creates on its own
     /// (container and TTL expiry), and in the reply to a refused connect request.
     pub const NONE: SessionId = SessionId(0);
+
+    /// The position of the bits that show whether a session is protected. They are the upper four of the 40 bits in
+    /// which ZooKeeper has a time.
+    const TAG_SHIFT: u32 = 52;
+    const PROTECTED_TAG: i64 = 0xe;
+
+    /// Returns whether the session's password comes from the automatic secret.
+    pub const fn is_protected(self) -> bool {
+        (self.0 >> SessionId::TAG_SHIFT) & 0xf == SessionId::PROTECTED_TAG
+    }
+
+    pub(crate) const fn protected(self) -> SessionId {
+        self.with_tag(SessionId::PROTECTED_TAG)
+    }
+
+    /// Returns the same position in a server's count, for comparing protected ids with others.
+    pub(crate) const fn untagged(self) -> SessionId {
+        self.with_tag(0)
+    }
+
+    const fn with_tag(self, tag: i64) -> SessionId {
+        SessionId(self.0 & !(0xf << SessionId::TAG_SHIFT) | tag << SessionId::TAG_SHIFT)
+    }
+
+    /// Returns whether both ids are from the same server and have the same tag, and this one is not the older.
+    pub(crate) const fn follows(self, other: SessionId) -> bool {
+        self.0 >> SessionId::TAG_SHIFT == other.0 >> SessionId::TAG_SHIFT && self.0 >= other.0
+    }
 }
 
 impl fmt::Display for SessionId {

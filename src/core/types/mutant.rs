@@ -10,6 +10,21 @@
 
 /// The name of each mutant and a description of the defect that it injects.
 pub const ALL: &[(&str, &str)] = &[
+    ("unlisted-learner-served", "a learner that is not a listed member gets the data"),
+    ("disowned-learner-served", "a learner gets the data although the member at its address disowns it"),
+    ("newcomer-needs-the-leaders-line", "the configurations of admitted members do not list a newcomer"),
+    ("secret-sent-to-any-learner", "the session secret is sent over a link that is not verified"),
+    (
+        "secret-used-before-stored",
+        "a member opens protected sessions before the others have stored the secret",
+    ),
+    ("secret-ignores-older-member", "the secret stays in use beside ZooKeeper or an earlier release"),
+    ("member-without-secret-expires", "a member that awaits the secret tells clients that they have expired"),
+    ("computed-password-accepted", "ZooKeeper's password resumes a protected session"),
+    ("latch-listed-at-once", "a new session lists a latch although an owner is doubted"),
+    ("latch-doubts-unsent", "learners are not sent the doubts about latch owners"),
+    ("older-session-waits-for-latch", "every session's listing waits for a doubted latch owner"),
+    ("resume-ends-latch-doubt", "a latch owner counts as served as soon as its session is resumed"),
     ("reply-before-sync", "a write is applied and answered before it is durable"),
     ("read-overtakes-write", "a read is answered before an earlier write of its session"),
     ("event-lost", "watch events are not delivered"),

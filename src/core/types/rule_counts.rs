@@ -66,6 +66,7 @@ rules! {
     PromotedSiteConfirmsItself,
     UndatedHeartbeatDistrusted,
     PromotionWaits,
+    LatchListingDelayed,
 }
 
 #[cfg(feature = "mutants")]

@@ -47,6 +47,7 @@
 //! * Each proposal directly follows the previous transaction. A learner that sees a gap closes the
 //!   connection.
 
+pub mod admission;
 mod answers;
 mod choice;
 pub mod dialling;

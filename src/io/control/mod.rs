@@ -12,6 +12,7 @@
 
 pub mod client_facts;
 pub mod headroom;
+pub mod learners;
 pub mod member_report;
 pub mod problem;
 pub mod reload_socket;

@@ -136,6 +136,11 @@ impl Disk for RealDisk {
         Ok(RealFile::new(file))
     }
 
+    fn create_private(&self, path: &Path) -> io::Result<RealFile> {
+        RealDisk { content: Content::Configuration { mode: 0o600, group: None }, ..self.clone() }
+            .create_new(path)
+    }
+
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
         let mut file = self.create_new(path)?;
         file.appender = Appender::open(path);

@@ -5,6 +5,14 @@
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
+use crate::types::session_secret::SecretKey;
+
+pub(crate) fn key() -> Result<SecretKey, getrandom::Error> {
+    let mut key = SecretKey([0; 32]);
+    getrandom::fill(&mut key.0)?;
+    Ok(key)
+}
+
 /// Returns 64 random bits from the operating system.
 ///
 /// If the system's generator fails, which should not happen on a supported system, this falls back to the

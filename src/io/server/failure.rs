@@ -26,6 +26,15 @@ struct ConfigFault {
     problem: String,
 }
 
+impl From<getrandom::Error> for ServerFailure {
+    fn from(why: getrandom::Error) -> ServerFailure {
+        ServerFailure::new(
+            ExitCode::Unexpected,
+            format!("cannot start: the system supplies no random numbers: {why}"),
+        )
+    }
+}
+
 impl ServerFailure {
     pub(super) fn new(code: ExitCode, text: impl Into<String>) -> ServerFailure {
         ServerFailure { code, text: text.into(), file: None, config: None }

@@ -118,6 +118,10 @@ table! {
         SESSION_SECRET_FILE: PathBuf =
             "sessionSecret.file" "zookeeper.sessionSecret.file" PATH, "" "" WORKS, oxkeeper_only, reloadable, "File with the secrets from which session passwords are derived, one on each \
                  line. It must be the same on all members. See security.md before you change it.";
+        SESSION_SECRET_DELAY_MS: i64 =
+            "sessionSecret.delayMs" "zookeeper.sessionSecret.delayMs" from(0), "3600000" "ms" WORKS, oxkeeper_only, "How long all members of an existing ensemble must have \
+                 supported the automatic session secret before it is made. Until then, a member can go back to \
+                 ZooKeeper or an earlier release without preparation.";
         KERBEROS_ALLOWED_REALMS: Vec<String> =
             "kerberos.allowedRealms" "zookeeper.kerberos.allowedRealms" LIST, "" "" WORKS, oxkeeper_only, "Realms whose principals may authenticate. The list must include the server's own realm. If \
                  unset, principals from every trusted realm may authenticate. See security.md.";

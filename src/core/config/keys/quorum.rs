@@ -113,6 +113,10 @@ table! {
         OBSERVER_MASTER_PORT: i64 =
             "observerMasterPort" "" int(i32::MIN as i64, 65_535), "0" "port" WORKS, "Port on which followers serve observers on behalf of the leader. It must be the same on \
                  all servers. 0 disables this.";
+        LEARNER_ADDRESSES: Vec<String> =
+            "quorum.learnerAddresses" "zookeeper.quorum.learnerAddresses" LIST, "" "" WORKS, oxkeeper_only, "Further IP addresses or networks from which followers and \
+                 observers may connect without SASL or TLS, for example because of NAT. A server at such an address \
+                 needs no server line, and receives all data.";
         SECOND_SITE_SERVERS: Vec<String> =
             "secondSite.servers" "zookeeper.secondSite.servers" LIST, "" "" WORKS, oxkeeper_only, "Ids of the observers that `oxkeeper promote` turns into the voters. The \
                  list must be the same on all servers. See second-site.md.";

@@ -89,6 +89,10 @@ pub struct QuorumSettings {
     pub leader_nodelay: bool,
     /// `follower.nodelay`.
     pub follower_nodelay: bool,
+    /// `quorum.learnerAddresses`: IP addresses and networks.
+    pub learner_addresses: Vec<String>,
+    /// `sessionSecret.delayMs`.
+    pub session_secret_delay: Duration,
     /// `observerMasterPort`, or `None` if disabled.
     pub observer_master_port: Option<u16>,
     /// `secondSite.servers`; empty without a second site.
@@ -189,6 +193,10 @@ impl QuorumSettings {
             election_port_bind_retry: given.limit(keys::ELECTION_PORT_BIND_RETRY),
             leader_nodelay: given.flag(keys::LEADER_NODELAY),
             follower_nodelay: given.flag(keys::FOLLOWER_NODELAY),
+            learner_addresses: given.list(keys::LEARNER_ADDRESSES),
+            session_secret_delay: Duration::from_millis(u64::from(
+                given.number(keys::SESSION_SECRET_DELAY_MS),
+            )),
             observer_master_port: given.port(keys::OBSERVER_MASTER_PORT).filter(|&port| port > 0),
             second_site: given
                 .list(keys::SECOND_SITE_SERVERS)

@@ -21,6 +21,7 @@
 mod touches;
 mod transfer;
 
+use super::bulletins::state::Position;
 use super::context::MemberContext;
 use super::electing::EarlyLearners;
 use super::io::{MemberInput, RoleChange};
@@ -94,6 +95,7 @@ impl Leading {
             cx.replica.abandon_hold("this server has become the leader, and leaderServes is off", now);
         }
         cx.assign_ensemble_id();
+        cx.secret_keeper.begin_term(*cx.promises.last_zxid.get() == Zxid::ZERO);
         let mut leader =
             Leader::new(leader_config(cx), cx.membership.quorums(), cx.promises, window, now.mono);
         leader.set_supporters(cx.election.supporters().clone());
@@ -153,6 +155,10 @@ impl Leading {
     /// Returns the epoch if the leader is established and the replica accepts requests.
     pub(crate) fn serving_epoch(&self) -> Option<u32> {
         matches!(self.stage, LeadingStage::Serving).then(|| self.leader.epoch())
+    }
+
+    pub(super) fn position(&self) -> Position {
+        Position::Leader { is_serving: matches!(self.stage, LeadingStage::Serving) }
     }
 
     pub(super) fn check(&self) {
@@ -438,6 +444,7 @@ impl Leading {
     /// Passes the replica's new proposals, syncs and session revalidations to the ZAB leader, and submits the
     /// proposals to the local log. Returns whether there were any.
     fn forward_node_outputs(&mut self, cx: &mut MemberContext, now: Now) -> bool {
+        cx.send_bulletins(self.position(), now.mono);
         cx.replica.take_appends(&mut self.proposals);
         cx.replica.take_syncs(&mut self.syncs);
         cx.replica.take_revalidations(&mut self.revalidations);
@@ -591,6 +598,9 @@ impl Leading {
         else {
             return Ok(());
         };
+        // The learners that wait for UPTODATE should have the doubts before they serve.
+        cx.bulletins.review_soon();
+        cx.send_bulletins(self.position(), now.mono);
         if cx.replica.is_disk_full() {
             // The transfer must know of every proposal, because it takes the next zxid.
             self.forward_node_outputs(cx, now);

@@ -27,6 +27,7 @@ mod uplink;
 
 pub(super) use masters::MasterSelector;
 
+use super::bulletins::state::Position;
 use super::context::MemberContext;
 use super::io::{MemberInput, MemberOutput, RoleChange};
 use super::last_copy::{HistoryState, LastCopyWarning, SyncOffer};
@@ -36,7 +37,7 @@ use super::role_end::{CarryOver, RoleAssignment, RoleEnd};
 use super::status::MemberStatus;
 use crate::config::quorum::Ensemble;
 use crate::lineage::{Authorship, Lineage};
-use crate::peer_proto::{Notification, Packet, PacketKind, PeerState};
+use crate::peer_proto::{LinkToken, Notification, Packet, PacketKind, PeerState};
 use crate::replica::{Contact, DiskOp, Event, TimedWork, ToLeader};
 use crate::types::{Instant, LinkId, Now, ServerId, ServerRole, Zxid, mutant};
 use crate::zab::learner::{Learner, LearnerConfig, LearnerInput, LearnerOutput, RelayConfig};
@@ -163,6 +164,10 @@ impl Learning {
     /// Returns the leader and its epoch if this member has reached the broadcast phase.
     pub(crate) fn synchronized_with(&self) -> Option<(ServerId, u32)> {
         self.is_serving().then(|| (self.vote.leader, self.learner.epoch()))
+    }
+
+    pub(super) fn position(&self) -> Position {
+        Position::Learner { uplink: self.uplink.link() }
     }
 
     pub(super) fn check(&self) {
@@ -399,6 +404,7 @@ impl Learning {
     /// Called when the link to the master is lost. Schedules another connection attempt, or ends the role.
     fn uplink_lost(&mut self, cause: String, cx: &mut MemberContext, now: Now) -> Result<(), RoleEnd> {
         cx.outbox.forget(self.uplink.link());
+        cx.bulletins.master_lost();
         if self.uplink.schedule_retry(cx.config.dial_retry, now.mono) {
             return Ok(());
         }
@@ -436,6 +442,7 @@ impl Learning {
     /// Handles all pending outputs. Returns whether there were any, or the reason why the role must end.
     pub(crate) fn process_outputs(&mut self, cx: &mut MemberContext, now: Now) -> Result<bool, RoleEnd> {
         self.learner.set_room(cx.replica.room_to_lead());
+        cx.send_bulletins(self.position(), now.mono);
         let mut progressed = self.forward_requests(cx);
         while let Some(output) = self.learner.poll_output() {
             progressed = true;
@@ -482,6 +489,14 @@ impl Learning {
                 let packet = self.with_sync_preferences(packet, cx);
                 cx.outbox.packet(self.uplink.link(), &packet);
             }
+            LearnerOutput::Send(mut packet)
+                if matches!(packet.kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo) =>
+            {
+                if let Some(entropy) = &cx.config.entropy {
+                    packet = LinkToken::new(entropy, self.uplink.link()).append_to(packet);
+                }
+                cx.outbox.packet(self.uplink.link(), &packet);
+            }
             LearnerOutput::Send(packet) => cx.outbox.packet(self.uplink.link(), &packet),
             // ACKEPOCH is a promise to reject leaders of earlier epochs. That promise must survive a restart,
             // so the ZAB learner sends it only after this write has completed.
@@ -490,7 +505,10 @@ impl Learning {
             // that was appended before it. If the writes were in the opposite order, a crash could leave the
             // new epoch with an incomplete history. Elections compare epochs first, so that member could then
             // win against members that have more transactions.
-            LearnerOutput::PersistCurrent(epoch) => cx.outbox.disk(DiskOp::SetCurrentEpoch(epoch)),
+            LearnerOutput::PersistCurrent(epoch) => {
+                cx.adopt_masters_secret(self.uplink.link(), now.mono);
+                cx.outbox.disk(DiskOp::SetCurrentEpoch(epoch));
+            }
             LearnerOutput::Append(proposal) => self.append(proposal, cx, now)?,
             // The end of the local log contains proposals that are not part of the leader's history.
             LearnerOutput::Truncate(to) => {

@@ -51,6 +51,12 @@ impl Member {
             | DiskDone::TailSaved(_) => {}
             // The report of the full disk follows, and ends the role.
             DiskDone::FilesNotKept(_) => {}
+            DiskDone::SecretStored(Ok(secret)) => {
+                self.cx.secret_keeper.record_stored(secret);
+                self.cx.bulletins.review_soon();
+            }
+            // The write is repeated later.
+            DiskDone::SecretStored(Err(_)) => {}
             DiskDone::Settled { last } => self.log_settled(last, now),
             DiskDone::Failed(why) => {
                 self.storage = StorageState::Failed;

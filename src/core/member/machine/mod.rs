@@ -16,6 +16,7 @@ mod timers;
 mod transitions;
 mod votes;
 
+use super::bulletins::state::{Bulletins, Position, SecretKeeper, SecretProgress};
 use super::config::{Integrity, MemberConfig, MemberStart};
 use super::context::MemberContext;
 use super::disk_watch::DiskWatchdog;
@@ -34,7 +35,7 @@ use super::succession::Succession;
 use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
-use crate::peer_proto::Packet;
+use crate::peer_proto::{Packet, PacketKind};
 use crate::replica::{Conn, Connectivity, Contact, DiskOp, Observe, Replica, Request, Shared, StorageState};
 use crate::types::random::SplitMix64;
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
@@ -122,6 +123,8 @@ impl Member {
             stranded: StrandedLearners::new(stranded_timeout(&config)),
             transfer: TransferRequest::default(),
             succession: Succession::default(),
+            bulletins: Bulletins::default(),
+            secret_keeper: SecretKeeper::new(config.replica.passwords.automatic()),
             random: SplitMix64::new(config.seed),
             outbox: MemberOutbox::default(),
             promises,
@@ -180,6 +183,7 @@ impl Member {
             MemberInput::Promote(promotion) => self.promote(promotion, now),
             MemberInput::Disk(done) => self.handle_disk(done, now),
             MemberInput::Transfer { to } => self.transfer(to, now),
+            MemberInput::RetireSecret => self.cx.retire_secret(now.mono),
             MemberInput::Stop => self.stop(now),
             link_event => self.handle_link(link_event, now),
         }
@@ -211,13 +215,51 @@ impl Member {
     pub fn poll_output(&mut self) -> Option<MemberOutput> {
         let output = self.cx.outbox.pop();
         // The watchdog is updated here because every disk operation passes through this function.
-        if let Some(MemberOutput::Disk(op)) = &output {
-            self.disk_watchdog.record_submitted(op);
+        match &output {
+            Some(MemberOutput::Disk(op)) => self.disk_watchdog.record_submitted(op),
+            Some(MemberOutput::Hangup { link, .. }) => {
+                self.cx.bulletins.link_closed(*link);
+                // A bulletin may have been queued since the role closed the link.
+                self.cx.outbox.forget(*link);
+            }
+            _ => {}
         }
         output
     }
 
+    fn position(&self) -> Position {
+        match &self.phase {
+            MemberPhase::Learning(learning) => learning.position(),
+            MemberPhase::Leading(leading) => leading.position(),
+            // Only a learner that takes this member for the winner has a link.
+            MemberPhase::Electing(_) => Position::Leader { is_serving: false },
+        }
+    }
+
+    /// Passes an event of a link to the exchange of bulletins. Returns it, or what it means for the role, if anything.
+    #[inline]
+    fn observe_link(&mut self, input: MemberInput, now: Now) -> Option<MemberInput> {
+        match &input {
+            MemberInput::LinkAccepted { link, .. } => self.cx.bulletins.link_accepted(*link),
+            MemberInput::LinkDown { link, .. } => self.cx.bulletins.link_closed(*link),
+            MemberInput::LinkVerified { link } => {
+                self.cx.bulletins.link_verified(*link);
+                return None;
+            }
+            MemberInput::Packet { link, packet } => {
+                self.cx.observe_packet(self.position(), *link, packet, now.mono);
+                if packet.kind == PacketKind::Bulletin {
+                    // A notice restarts the timeout of a learner that is kept waiting.
+                    return self.cx.is_turned_away().then_some(MemberInput::Progress { link: *link });
+                }
+            }
+            _ => {}
+        }
+        Some(input)
+    }
+
     fn handle_link(&mut self, input: MemberInput, now: Now) {
+        let Some(input) = self.observe_link(input, now) else { return };
         match &mut self.phase {
             MemberPhase::Electing(electing) => match input {
                 // This learner elected this member before the member stepped down because of its stalled
@@ -441,6 +483,15 @@ impl Member {
             MemberPhase::Leading(leading) => leading.learners(),
             _ => Vec::new(),
         }
+    }
+
+    pub fn secret_progress(&self) -> &SecretProgress {
+        &self.cx.secret_keeper.progress
+    }
+
+    /// Returns whether the master keeps this learner waiting, because it does not recognize it as a member.
+    pub fn is_turned_away(&self) -> bool {
+        self.cx.is_turned_away()
     }
 
     /// Returns `None` if there is no second site.

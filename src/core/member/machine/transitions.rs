@@ -1,6 +1,7 @@
 //! The transitions between phases. No other file replaces a member's phase.
 
 use super::{Member, MemberPhase};
+use crate::member::bulletins::state::Bulletins;
 use crate::member::electing::{Electing, Readiness};
 use crate::member::leading::Leading;
 use crate::member::learning::Learning;
@@ -159,6 +160,7 @@ impl Member {
     /// inputs that a paused leader had delayed.
     fn close_role(&mut self, cause: &RoleEnd, now: Now) -> VecDeque<Input> {
         self.restart_lease_watch(now.mono);
+        self.cx.bulletins = Bulletins::default();
         // After a clean shutdown, the record must cover the last commits too.
         if self.cx.config.record_commits
             && let Some(upto) = self.cx.history.committed_mut().take_record()

@@ -310,6 +310,7 @@ impl Cluster {
             | MemberOutput::Heartbeat { to, .. }
             | MemberOutput::Probe { to, .. }
                 if !self.reaches(id, to.0) => {}
+            MemberOutput::NotAdmitted | MemberOutput::SecretChanged(_) => {}
             MemberOutput::Probe { to, .. } if self.zookeepers.contains(&to.0) => {}
             MemberOutput::Notify { to, mut note } => {
                 note.history.take_if(|_| self.zookeepers.contains(&id));

@@ -89,6 +89,7 @@ fn request(
 ) -> Accepted {
     // Any frame shows that the client is alive, even if the request is then refused.
     conn.touch(now.mono);
+    conn.record_request(now.mono);
     let mut r = Reader::new(body);
     let Ok(header) = RequestHeader::decode(&mut r) else {
         return Accepted::Close("the frame is too short for a request header");
@@ -108,9 +109,9 @@ fn request(
     if op == Some(OpCode::Ping) {
         // A ping means that the client is idle, so free its cached ACL results to keep the connection small.
         conn.forget_verdicts();
-        // A client that gave up on a slow move would start another one. The reply has no zxid, because it may
-        // overtake the events that `setWatches` has yet to deliver.
-        if conn.awaits_move.load(Ordering::Relaxed) && !shared.is_holding() {
+        // A client that gave up on a slow move, or on the listing of a latch, would only repeat it. The reply has no
+        // zxid, because it may overtake the events that `setWatches` has yet to deliver.
+        if (conn.awaits_move.load(Ordering::Relaxed) || conn.is_parked()) && !shared.is_holding() {
             conn.push(|out| error_reply(out, header.xid, Zxid::ZERO, Code::Ok));
             return Accepted::Answered;
         }
@@ -156,6 +157,7 @@ fn request(
     if let Some(op) = served
         && !(op.is_ordered() || refusal.is_some() || waits || watches.is_some())
         && let Some(store) = shared.store_for(op)
+        && !(shared.doubts.exist() && shared.doubts.delay(&store.tree, conn, op, r.rest()))
     {
         let checks = &AclChecks::default();
         let ask = ReadRequest {
@@ -211,11 +213,15 @@ fn count_in_flight(shared: &Shared, conn: &Conn, op: Option<OpCode>, size: usize
     if conn.in_flight() == 0 {
         conn.expected.reset();
     }
-    // Each part of a multi costs about as much as a whole request, so the size of a long multi is weighted
-    // more heavily in the limit on outstanding bytes.
-    let weight = if op == Some(OpCode::Multi) && size >= LONG_MULTI { LONG_MULTI_WEIGHT } else { 1 };
-    shared.begin_request(conn, size * weight);
+    shared.begin_request(conn, weighted_size(op, size));
     op.map_or(0, |op| conn.expected.add(|| shared.store(), conn.session_id(), op, record))
+}
+
+/// Returns the size with which a request counts against the limit on outstanding bytes. Each part of a multi costs
+/// about as much as a whole request, so a long multi counts more.
+#[inline]
+pub(crate) fn weighted_size(op: Option<OpCode>, size: usize) -> usize {
+    if op == Some(OpCode::Multi) && size >= LONG_MULTI { size * LONG_MULTI_WEIGHT } else { size }
 }
 
 thread_local! {

@@ -117,7 +117,8 @@ pub fn finish_sasl(shared: &Shared, conn: &Conn, xid: i32, step: SaslStep) -> Sa
 
 /// Returns whether the connection's session is known to belong to the client that has authenticated as `login`.
 fn is_own_session(shared: &Shared, conn: &Conn, login: &SaslLogin) -> bool {
-    conn.secret_fingerprint().is_some_and(|used| shared.config.passwords.proves_ownership(used))
+    conn.secret_fingerprint()
+        .is_some_and(|used| shared.config.passwords.proves_ownership(conn.session_id(), used))
         || shared.former_holders.lock().principal(conn.session_id()) == Some(login.principal.as_str())
 }
 

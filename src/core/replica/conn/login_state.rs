@@ -1,6 +1,7 @@
 //! The state of a connection's authentication, most of which [`super::login`] reads and updates.
 
 use crate::auth::sasl::SaslLogin;
+use crate::session::PasswordOrigin;
 use parking_lot::{Mutex, RwLock};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -27,7 +28,7 @@ pub(crate) struct LoginState {
     /// the connection, and throughout an authentication, which therefore cannot miss a reload.
     pub(super) is_super_user: Mutex<bool>,
     pub(super) certificate_expiry: OnceLock<i64>,
-    pub(super) secret_fingerprint: OnceLock<u32>,
+    pub(super) password_origin: OnceLock<PasswordOrigin>,
 }
 
 impl LoginState {

@@ -33,6 +33,7 @@ mod policy;
 mod reconnect;
 mod recorded;
 mod review;
+mod served;
 pub(crate) mod survey;
 mod verdicts;
 mod withheld;
@@ -307,6 +308,7 @@ pub struct Conn {
     /// The position of the last audit record that must be written before the queued bytes may be sent.
     audit_position: AtomicU64,
     diagnosis: Diagnosis,
+    service: served::Service,
 }
 
 impl std::fmt::Debug for Conn {
@@ -351,6 +353,7 @@ impl Conn {
             login: LoginState::default(),
             audit_position: AtomicU64::new(0),
             diagnosis: Diagnosis::default(),
+            service: served::Service::default(),
         })
     }
 

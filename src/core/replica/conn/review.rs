@@ -3,6 +3,7 @@
 use super::{Conn, ConnPhase, SUPER};
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
+use crate::session::PasswordOrigin;
 use crate::types::Id;
 
 /// The number of rounds over which connections with expired credentials are closed. All clients of a service
@@ -45,11 +46,16 @@ impl Conn {
 
     /// Identifies the secret that the session password in the connect response came from.
     pub fn secret_fingerprint(&self) -> Option<u32> {
-        self.login.secret_fingerprint.get().copied()
+        self.login.password_origin.get().map(|origin| origin.fingerprint)
     }
 
-    pub(in crate::replica) fn set_secret_fingerprint(&self, fingerprint: u32) {
-        self.login.secret_fingerprint.get_or_init(|| fingerprint);
+    /// Returns whether that password came from the automatic secret.
+    pub(in crate::replica) fn has_automatic_password(&self) -> bool {
+        self.login.password_origin.get().is_some_and(|origin| origin.is_automatic)
+    }
+
+    pub(in crate::replica) fn set_password_origin(&self, origin: PasswordOrigin) {
+        self.login.password_origin.get_or_init(|| origin);
     }
 
     pub(super) fn disconnect(&self, shared: &Shared, why: &'static str) {

@@ -25,6 +25,7 @@ mod ensemble;
 mod hold;
 mod hold_state;
 mod lag;
+mod protections;
 mod roles;
 mod scheduler;
 
@@ -38,6 +39,7 @@ use super::conn::{Conn, ConnPhase};
 use super::context::{Context, Wakeups};
 use super::digest_state::Divergence;
 use super::input::{Input, RecoveredDatabase, StorageState};
+use super::latches::{LatchOwners, ParkedRequests};
 use super::observe::{Event, Observe};
 use super::propose::proposer::Proposer;
 use super::propose::{Deferred, WriteQueue};
@@ -54,7 +56,7 @@ use crate::error::Code;
 use crate::proto::OpCode;
 use crate::session::{SessionIdGenerator, SessionTracker};
 use crate::types::room::{FreeSpace, Room};
-use crate::types::{Now, SessionEnd, SessionId, Zxid};
+use crate::types::{Instant, Now, SessionEnd, SessionId, Zxid};
 use crate::zab::Proposal;
 use hold_state::HoldState;
 use std::cell::Cell;
@@ -79,6 +81,13 @@ pub struct Replica {
     proposers: Rotation<3>,
     /// Set while clients stay connected between two roles.
     hold: Option<HoldState>,
+    latch_owners: LatchOwners,
+    parked: ParkedRequests,
+    /// [`DoubtList::applied`](crate::peer_proto::DoubtList::applied) of the latest list from a leader.
+    doubts_applied: Zxid,
+    /// Connections that have yet to be closed, because their passwords come from a retired secret.
+    outdated: Vec<Arc<Conn>>,
+    next_renewal: Instant,
 }
 
 /// Separate mutable borrows of a replica's components, so that they can call each other while an input is
@@ -89,6 +98,7 @@ struct Parts<'a> {
     applier: &'a mut Applier,
     expiry: &'a mut Expirer,
     hold: Option<&'a mut HoldState>,
+    parked: &'a mut ParkedRequests,
 }
 
 impl std::fmt::Debug for Replica {
@@ -121,6 +131,7 @@ impl Replica {
     /// Prepares a standalone server or a new leader for its first request.
     fn begin_proposing(&mut self, now: Now) {
         self.shared.observer.serves_after(self.proposer.last());
+        self.inherit_latches(now);
         let Parts { mut cx, write_queue, applier, .. } = self.parts(now);
         write_queue.restrict_new_tree(&mut cx, applier);
     }
@@ -156,6 +167,11 @@ impl Replica {
             election_bytes: Cell::new(0),
             proposers: Rotation::new([Task::SessionExpiry, Task::NodeExpiry, Task::Admission]),
             hold: None,
+            latch_owners: LatchOwners::default(),
+            parked: ParkedRequests::default(),
+            doubts_applied: Zxid::ZERO,
+            outdated: Vec::new(),
+            next_renewal: now.mono,
             shared: Arc::new(shared),
         }
     }
@@ -166,6 +182,7 @@ impl Replica {
             shared: &self.shared,
             role: &mut self.role,
             sessions: &mut self.sessions,
+            latch_owners: &mut self.latch_owners,
             proposer: &mut self.proposer,
             meter: &mut self.meter,
             wakeups: &mut self.wakeups,
@@ -185,6 +202,7 @@ impl Replica {
             applier: &mut self.applier,
             expiry: &mut self.expiry,
             hold: self.hold.as_mut(),
+            parked: &mut self.parked,
         }
     }
 
@@ -353,7 +371,7 @@ impl Parts<'_> {
         if request.conn.is_read_only() && needs_ensemble(&request) {
             request.refusal.get_or_insert(Refusal::Request(Code::NotReadOnly));
         }
-        let Parts { cx, write_queue, applier, hold, .. } = self;
+        let Parts { cx, write_queue, applier, hold, parked, .. } = self;
         // During an election the request is saved. It is submitted later, after the requests that were in
         // flight when the role ended.
         if let Some(hold) = hold
@@ -361,6 +379,7 @@ impl Parts<'_> {
         {
             return hold.queue_request(request);
         }
+        let Some(request) = parked.park(cx, request) else { return };
         match cx.role {
             RoleState::Standalone => write_queue.request(cx, applier, request),
             // The connection was closed when an earlier role ended, or because its session moved. The client

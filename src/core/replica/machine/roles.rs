@@ -11,6 +11,7 @@
 use super::{Parts, Replica, prepare_standalone};
 use crate::disk::Durable;
 use crate::lineage::{Authorship, DiscardedZxids};
+use crate::peer_proto::DoubtList;
 use crate::replica::digest_state::{DigestState, TreeCheck};
 use crate::replica::input::RecoveredDatabase;
 use crate::replica::lease::Connectivity;
@@ -108,6 +109,8 @@ impl Replica {
             self.drain_commits(now);
         }
         self.begin_role(now);
+        // Without a leader, no doubt would ever end. The doubts are thus unknown if this member leads next.
+        self.adopt_doubts(&DoubtList::default());
         self.role = RoleState::ReadOnly;
     }
 
@@ -143,6 +146,9 @@ impl Replica {
         // Proposals that the I/O layer has not collected yet must not be logged or sent after the role has
         // ended.
         self.proposer.forget_appends();
+        let Parts { mut cx, parked, .. } = self.parts(now);
+        parked.role_ended(&mut cx);
+        self.latch_owners.role_ended();
         self.shared.lease.limit_local_sessions(None);
         self.applier.stop_at(None);
         self.expiry = Expirer::new(&self.shared, now.mono);
@@ -258,6 +264,7 @@ impl Replica {
         self.expiry = Expirer::new(&self.shared, now.mono);
         *self.applier.digests_mut() = DigestState::default();
         self.install(store);
+        self.inherit_latches(now);
     }
 
     /// Writes the ensemble configuration to `/zookeeper/config`, unless a transaction has already written a

@@ -29,6 +29,8 @@ impl Replica {
             Task::Admission => self.write_queue.has_work().then_some(AT_ONCE),
             Task::SessionExpiry => Some(self.expiry.sessions_due(&self.shared, &self.sessions)),
             Task::NodeExpiry => self.expiry.nodes_due(self.applier.last()).filter(|_| self.role.proposes()),
+            Task::Latches => self.latches_due(),
+            Task::PasswordRenewal => self.renewals_due(),
         }
     }
 
@@ -64,6 +66,8 @@ impl Replica {
     pub fn handle_timeout(&mut self, now: Now) {
         self.catch_up(now);
         self.sessions.sweep_watches(&self.shared);
+        self.review_latches(now);
+        self.renew_passwords(now);
         let rotation = self.proposers;
         let mut parts = self.parts(now);
         // A partly admitted request holds the next zxid, so it must finish before any other task can propose.
@@ -130,7 +134,12 @@ impl Parts<'_> {
             }
             Task::NodeExpiry => self.expiry.expire_nodes(&mut self.cx, self.write_queue, self.applier),
             Task::Admission => self.route_deferred(budget),
-            Task::Commits | Task::HeldReads | Task::Cleanup | Task::WatchSweep => {
+            Task::Commits
+            | Task::HeldReads
+            | Task::Cleanup
+            | Task::WatchSweep
+            | Task::Latches
+            | Task::PasswordRenewal => {
                 unreachable!("{task:?} proposes nothing")
             }
         }

@@ -52,6 +52,11 @@ impl WriteQueue {
         !self.has_work() && !must_wait(cx)
     }
 
+    /// Queues inputs that have arrived before all those that are waiting.
+    pub(crate) fn defer_first(&mut self, inputs: impl DoubleEndedIterator<Item = Deferred>) {
+        inputs.rev().for_each(|input| self.deferred.push_front(input));
+    }
+
     /// Queues an input until it can be admitted.
     pub(crate) fn defer(&mut self, cx: &Context<'_>, input: Deferred) {
         // Expiry can run before this input is processed. If the input resumes a session, restart that

@@ -27,7 +27,7 @@ use crate::replica::propose::WriteQueue;
 use crate::replica::request::{Origin, TxnSource};
 use crate::replica::role::{LearnerLink, LearnerState, RoleState, SessionOwner};
 use crate::replica::shared::Shared;
-use crate::session::Session;
+use crate::session::{PasswordCheck, Session};
 use crate::types::{Rule, SessionId, Zxid, mutant};
 use std::sync::Arc;
 
@@ -36,6 +36,7 @@ pub(crate) const TOO_STALE: &str =
 pub(crate) const CUT_OFF: &str =
     "this server has lost contact with the ensemble; the client must try another server";
 const LATER_ZXID: &str = "the client has seen a later zxid than this server has";
+const AWAITS_SECRET: &str = "this server cannot verify its password with the session secret that it has; the client must try another server";
 const TAKEN_OVER: &str = "its session was taken over by another connection";
 
 /// Handles a connect request: refuses the client, creates a new session for it, or resumes its existing
@@ -100,11 +101,15 @@ fn expire(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId, seen: Zxid) -> 
     let config = &cx.shared.config;
     // Where authentication is required, a password that depends on no secret must not be enough to close a session.
     // The client abandons the session, so it still ends after its timeout.
-    if config.enforcement.schemes.is_some() && !config.passwords.are_secret() {
+    if config.enforcement.schemes.is_some() && !config.passwords.is_secret(id) {
         return None;
     }
-    let is_global = cx.shared.store().sessions.contains_key(&id.0);
-    (is_global || cx.shared.sessions.lock().get(id).is_some()).then_some(id)
+    exists(cx.shared, id).then_some(id)
+}
+
+fn exists(shared: &Shared, id: SessionId) -> bool {
+    let is_global = shared.store().sessions.contains_key(&id.0);
+    is_global || shared.sessions.lock().get(id).is_some()
 }
 
 fn resumes_local_session(shared: &Shared, request: &ConnectRequest) -> bool {
@@ -223,10 +228,11 @@ fn open(
 /// Returns a session id that is not in use. Ids are derived from the server's start time, so they can collide
 /// with those of existing sessions if the clock was set back.
 fn unused_id(cx: &mut Context<'_>) -> SessionId {
+    let is_protected = cx.shared.config.passwords.protects_new_sessions(cx.shared.is_member());
     loop {
         let id = cx.sessions.next_id();
-        let is_tracked = cx.shared.sessions.lock().get(id).is_some();
-        if !is_tracked && !cx.shared.store().sessions.contains_key(&id.0) {
+        let id = if is_protected { id.protected() } else { id };
+        if !exists(cx.shared, id) {
             return id;
         }
     }
@@ -243,12 +249,18 @@ fn resume(
 ) {
     // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
     // current connection.
-    let Some(id) = verified_session_id(cx.shared, request) else {
-        conn.set_close_cause(
-            "its password is wrong; check that all members have the same sessionSecret.file",
-        );
-        return refuse(cx, &conn, SessionId(request.session_id));
-    };
+    let id = SessionId(request.session_id);
+    match cx.shared.config.passwords.check(id, &request.password) {
+        PasswordCheck::Right => {}
+        PasswordCheck::Undecided if exists(cx.shared, id) => return cx.drop_conn(&conn, AWAITS_SECRET),
+        PasswordCheck::Undecided => return refuse(cx, &conn, id),
+        PasswordCheck::Wrong => {
+            conn.set_close_cause(
+                "its password is wrong; check that all members have the same sessionSecret.file",
+            );
+            return refuse(cx, &conn, id);
+        }
+    }
     // This succeeds only if this server tracks the session and the session is not closing.
     let tracked = cx.shared.sessions.lock().renew(id, timeout_ms, cx.now.mono);
     if let Some(session) = tracked {
@@ -419,8 +431,8 @@ fn refuse(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
 /// Queues the connect response that establishes the session, and returns its size in bytes.
 pub(crate) fn send_response(shared: &Shared, conn: &Conn, id: SessionId, read_only: bool) -> usize {
     let timeout = conn.session().map_or(0, |session| session.timeout_ms());
-    let (password, fingerprint) = shared.config.passwords.issue(id);
-    conn.set_secret_fingerprint(fingerprint);
+    let (password, origin) = shared.config.passwords.issue(id);
+    conn.set_password_origin(origin);
     let response = ConnectResponse {
         timeout: i32::try_from(timeout).unwrap_or(i32::MAX),
         session_id: id.0,
@@ -443,5 +455,5 @@ pub(crate) fn send_response(shared: &Shared, conn: &Conn, id: SessionId, read_on
 /// it.
 pub(crate) fn verified_session_id(shared: &Shared, request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
-    shared.config.passwords.accepts(id, &request.password).then_some(id)
+    (shared.config.passwords.check(id, &request.password) == PasswordCheck::Right).then_some(id)
 }

@@ -46,7 +46,11 @@ impl SessionRegistry {
         self.ids.next_id()
     }
 
-    pub(super) fn holder(&self, id: SessionId) -> Option<&Arc<Conn>> {
+    pub(crate) fn peek_id(&self) -> SessionId {
+        self.ids.peek()
+    }
+
+    pub(crate) fn holder(&self, id: SessionId) -> Option<&Arc<Conn>> {
         self.holders.get(&id).map(|(conn, _)| conn)
     }
 

@@ -27,7 +27,7 @@ use super::inquiry::{self, InquiryError};
 use super::{dial, notifications};
 use crate::limits::NAME_PATIENCE_MS;
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
-use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
+use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, call_back, describe_io_error};
 use crate::os::local_peer::LocalPeer;
 use crate::peer_proto::{InitialDecoded, InitialMessage};
 use crate::types::ServerId;
@@ -159,6 +159,9 @@ async fn handshake(
             Err(_) if conn.read_buffer.starts_with(inquiry::MAGIC) => {
                 return serve_inquiry(shared, conn, from, local_peer).await;
             }
+            Err(_) if conn.read_buffer.starts_with(call_back::MAGIC) => {
+                return serve_call_back(shared, conn, from).await;
+            }
             Err(bad) => return shared.acceptor.log.malformed(from, &bad),
         }
     };
@@ -242,6 +245,13 @@ async fn serve_inquiry(
         Err(InquiryError::Refused(refusal)) => log.refused(from, &refusal),
         Err(e @ InquiryError::NoMember) => log.closed(from, &e.to_string()),
         Err(e) => log.handshake_abandoned(from, &e.to_string()),
+    }
+}
+
+async fn serve_call_back(shared: &ElectionContext, conn: PeerConnection, from: SocketAddr) {
+    let active = shared.book.ensembles().into_iter().next();
+    if let Err(e) = shared.auth.call_backs.answer(conn, shared.config.me, active.as_deref()).await {
+        shared.acceptor.log.handshake_abandoned(from, &describe_io_error(&e));
     }
 }
 

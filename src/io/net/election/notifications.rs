@@ -85,7 +85,7 @@ pub(crate) fn begin(
     let me = Arc::clone(shared);
     let number = registered.number;
     let task = shared.acceptor.spawn(async move {
-        let why = run(&me, peer, conn, &registered.wake, number, patience).await;
+        let why = run(&me, peer, at, conn, &registered.wake, number, patience).await;
         // A connection that was replaced by a newer one does not mean that the peer is lost.
         if !me.peers.ended(peer, number) {
             return;
@@ -108,6 +108,7 @@ pub(crate) fn begin(
 async fn run(
     shared: &ElectionContext,
     peer: ServerId,
+    at: SocketAddr,
     mut conn: PeerConnection,
     wake: &tokio::sync::Notify,
     number: u64,
@@ -136,6 +137,14 @@ async fn run(
                         shared.peers.history(peer).answered();
                     }
                     shared.peers.received(peer);
+                    if let Some(ElectionEvent::Notification {
+                        note: Notification { config: Some(config), .. },
+                        ..
+                    }) = &event
+                        && shared.book.knows(peer)
+                    {
+                        shared.auth.call_backs.record_vote(peer, at.ip().to_canonical(), config);
+                    }
                     event.into_iter().for_each(|event| shared.emit(event));
                     pace_message(&mut bucket).await;
                 }

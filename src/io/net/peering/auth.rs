@@ -20,6 +20,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::warn;
 
+use super::call_back::CallBacks;
 use super::conn::{PeerConnection, describe_io_error};
 use super::dial_timeout::{DialTimeout, TimedOut};
 use crate::auth::reason::Reason;
@@ -76,6 +77,8 @@ pub struct PeerAuth {
     learner: Option<Arc<LearnerLogin>>,
     tls_timeout: DialTimeout,
     sasl_timeout: DialTimeout,
+    /// Identifies the members that do not authenticate.
+    pub(crate) call_backs: CallBacks,
 }
 
 impl std::fmt::Debug for PeerAuth {
@@ -120,6 +123,7 @@ impl PeerAuth {
             learner,
             tls_timeout: DialTimeout::up_to(longest),
             sasl_timeout: DialTimeout::up_to(longest),
+            call_backs: CallBacks::default(),
         })
     }
 

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`auth`] | TLS and SASL for incoming and outgoing connections |
+//! | [`call_back`] | asks a member whether a link is its own |
 //! | [`conn`] | a connection together with its read buffer |
 //! | [`handshake_limiter`] | limits the number of connections that have not identified themselves |
 //! | [`acceptor`] | accepts connections on a port and runs their tasks |
@@ -22,6 +23,7 @@
 
 pub(crate) mod acceptor;
 pub mod auth;
+pub(crate) mod call_back;
 pub(crate) mod clock;
 pub(crate) mod conn;
 pub(crate) mod connection_log;

@@ -87,6 +87,12 @@ impl KnownHost {
         Ok(addresses)
     }
 
+    /// Returns whether the name has addresses, and its latest lookup has not failed.
+    pub(crate) fn is_resolved(&self) -> bool {
+        let state = self.state.borrow();
+        !state.addresses.is_empty() && state.failure.is_none()
+    }
+
     /// Looks the name up, and returns the last known addresses if the lookup fails or is slow.
     ///
     /// The short wait gives a working name server precedence, because an old address may belong to another

@@ -6,7 +6,7 @@
 //!   following.
 //! * Opening, closing and moving a port never wait for a name lookup, because the core loop calls them.
 //! * The first packet must be a small FOLLOWERINFO or OBSERVERINFO. The core loop learns of the connection
-//!   only after that packet is complete and the server id in it has been validated.
+//!   only after that packet is complete and the server id in it has been validated and admitted.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -20,23 +20,26 @@ use tracing::{info, warn};
 
 use super::bandwidth::RateLimitedWriter;
 use super::error::LinkError;
+use super::evidence::Candidate;
 use super::keep_alive::{Idleness, KeepAliveTimer};
 use super::receive::Receiver;
 use super::types::{InboxPermit, LinkEvent};
-use super::{LinkPort, LinksContext, send};
+use super::{LinkPort, LinksContext, gate, send};
+use crate::control::learners::Standing;
 use crate::limits::{NAME_RETRY_MS, SAME_ID_SILENCE_MS};
 use crate::net::peering::listen::{PeerAddress, Reserved, reserve_all};
 use crate::net::peering::names::KnownHost;
 use crate::net::peering::{PeerAuthStatus, PeerConnection, PortError, describe_io_error};
-use crate::peer_proto::{BadPacket, LearnerInfo, Packet, PacketKind};
+use crate::peer_proto::{BadPacket, LearnerInfo, LinkToken, Packet, PacketKind};
 use crate::tls::quorum::PeerStream;
 use crate::types::ServerId;
+use crate::zab::admission::Admission;
 
 /// Interval at which a connection whose id is in use checks the existing link, in milliseconds.
 const SAME_ID_POLL_MS: u64 = 20;
 
 /// Maximum payload of a learner's first packet, in bytes. A larger packet closes the connection. A valid
-/// first packet has a payload of 20 bytes.
+/// first packet has a payload of at most 32 bytes.
 const LINK_FIRST_PACKET_BYTES: usize = 1024;
 
 /// Binds the addresses in `listen`. Fails if none of them can be bound. Otherwise, failures are only logged.
@@ -56,9 +59,10 @@ pub(crate) fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> 
     if !wanted {
         listener.generation += 1;
         listener.accept_tasks.drain(..).for_each(|task| task.abort());
+        shared.gate.wake();
         return Ok(());
     }
-    if !listener.accept_tasks.is_empty() {
+    if listener.is_open() {
         return Ok(());
     }
     // Closing a port releases its sockets, so they must be bound again each time it is reopened.
@@ -77,7 +81,7 @@ pub(crate) fn open(shared: &Arc<LinksContext>, port: LinkPort, wanted: bool) -> 
             Err(why) => failures.push(why),
         }
     }
-    let is_listening = !listener.accept_tasks.is_empty();
+    let is_listening = listener.is_open();
     for at in missing {
         let retries = listen_when_possible(Arc::clone(shared), port, at, listener.generation);
         listener.accept_tasks.push(shared.acceptor.spawn(retries));
@@ -138,33 +142,56 @@ pub(crate) fn move_to(shared: &LinksContext, port: LinkPort, listen: Vec<PeerAdd
     }
 }
 
-/// Performs the TLS and SASL handshakes and reads the first packet, all within one timeout. On success the
-/// connection becomes a link.
+/// A connection whose learner has introduced itself.
+struct Greeting {
+    conn: PeerConnection,
+    who: PeerAuthStatus,
+    first: Packet,
+    server: ServerId,
+}
+
+/// Turns a connection into a link, once its learner has introduced itself and is admitted.
 async fn handle_connection(shared: &Arc<LinksContext>, port: LinkPort, stream: TcpStream, from: SocketAddr) {
     let _ = stream.set_nodelay(shared.config.leader_nodelay);
-    let greeting = async {
-        let mut conn = match shared.auth.encrypt_accepted(stream, from.ip()).await {
-            Ok(conn) => conn,
-            Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
-        };
-        let who = match shared.auth.authenticate_peer(&mut conn).await {
-            Ok(PeerAuthStatus::Disconnected) => {
-                return shared.acceptor.log.handshake_abandoned(from, "the peer closed the connection");
-            }
-            Ok(who) => who,
-            Err(refusal) => return shared.acceptor.log.refused(from, &refusal),
-        };
-        if let Some(first) = read_first_packet(shared, port, &mut conn, &who, from).await {
-            admit(shared, conn, &who, first, from).await;
-        }
-    };
-    if timeout(shared.config.handshake_timeout, greeting).await.is_err() {
-        let why = format!(
-            "the peer did not identify itself with an unused id within {} ms",
-            shared.config.handshake_timeout.as_millis()
-        );
+    let limit = shared.config.handshake_timeout;
+    let timed_out = || {
+        let why =
+            format!("the peer did not identify itself with an unused id within {} ms", limit.as_millis());
         shared.acceptor.log.closed(from, &why);
+    };
+    let Ok(greeting) = timeout(limit, greet(shared, port, stream, from)).await else { return timed_out() };
+    let Some(mut greeting) = greeting else { return };
+    let candidate = Candidate {
+        server: greeting.server,
+        from: from.ip(),
+        token: LinkToken::of(&greeting.first),
+        is_authenticated: greeting.conn.stream.has_peer_certificate()
+            || matches!(greeting.who, PeerAuthStatus::Authenticated(_)),
+    };
+    let Some(admission) = gate::pass(shared, port, &mut greeting.conn, candidate, from).await else { return };
+    match timeout(limit, wait_until_id_is_free(shared, candidate.server, from)).await {
+        Ok(()) => admit(shared, greeting, candidate, admission, from),
+        Err(_) => timed_out(),
     }
+}
+
+/// Performs the TLS and SASL handshakes, and reads the first packet. On failure, logs the reason and returns `None`.
+async fn greet(
+    shared: &LinksContext,
+    port: LinkPort,
+    stream: TcpStream,
+    from: SocketAddr,
+) -> Option<Greeting> {
+    let log = &shared.acceptor.log;
+    let refused = |refusal| log.refused(from, &refusal);
+    let mut conn = shared.auth.encrypt_accepted(stream, from.ip()).await.map_err(refused).ok()?;
+    let who = shared.auth.authenticate_peer(&mut conn).await.map_err(refused).ok()?;
+    if who == PeerAuthStatus::Disconnected {
+        log.handshake_abandoned(from, "the peer closed the connection");
+        return None;
+    }
+    let (first, server) = read_first_packet(shared, port, &mut conn, &who, from).await?;
+    Some(Greeting { conn, who, first, server })
 }
 
 /// Reads and validates a learner's first packet. On failure, logs the reason and returns `None`.
@@ -174,7 +201,7 @@ async fn read_first_packet(
     conn: &mut PeerConnection,
     who: &PeerAuthStatus,
     from: SocketAddr,
-) -> Option<Packet> {
+) -> Option<(Packet, ServerId)> {
     let packet = loop {
         match Packet::decode(&mut conn.read_buffer, LINK_FIRST_PACKET_BYTES) {
             Ok(Some(packet)) => break packet,
@@ -198,7 +225,11 @@ async fn read_first_packet(
         return None;
     }
     match validate_first_packet(shared, &packet, who) {
-        Ok(()) => Some(packet),
+        Ok(server) => Some((packet, server)),
+        Err(FirstPacketError::NoId) => {
+            shared.gate.refuse(None, from.ip(), Standing::RefusedWithoutId);
+            None
+        }
         Err(FirstPacketError::Malformed(bad)) => {
             shared.acceptor.log.malformed(from, &bad);
             None
@@ -217,6 +248,7 @@ async fn read_first_packet(
 /// The reason why a learner's first packet is rejected.
 enum FirstPacketError {
     Malformed(BadPacket),
+    NoId,
     InvalidId(String),
     Refused(crate::auth::sasl::AuthRefusal),
 }
@@ -226,14 +258,14 @@ fn validate_first_packet(
     shared: &LinksContext,
     packet: &Packet,
     who: &PeerAuthStatus,
-) -> Result<(), FirstPacketError> {
+) -> Result<ServerId, FirstPacketError> {
     if !matches!(packet.kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo) {
         let bad = BadPacket::Form("the first packet is neither FOLLOWERINFO nor OBSERVERINFO");
         return Err(FirstPacketError::Malformed(bad));
     }
-    let Some(data) = &packet.data else { return Ok(()) };
+    let data = packet.data.as_ref().ok_or(FirstPacketError::NoId)?;
     let info = LearnerInfo::decode(data).map_err(FirstPacketError::Malformed)?;
-    let Some(server) = info.server else { return Ok(()) };
+    let server = info.server.ok_or(FirstPacketError::NoId)?;
     if server.0 < 0 {
         return Err(FirstPacketError::InvalidId(format!("{server} is not a valid member id")));
     }
@@ -246,36 +278,32 @@ fn validate_first_packet(
     }
     let ensembles = shared.ensembles.read().clone();
     shared.auth.authorize_server_id(who, server, &ensembles).map_err(FirstPacketError::Refused)?;
-    let id = u64::try_from(server.0).unwrap_or_default();
-    if !ensembles.iter().any(|e| e.members.contains_key(&id)) {
-        info!(%server, "a learner that is not in the configuration has connected; it has no vote");
-    }
-    Ok(())
+    Ok(server)
 }
 
-/// Turns a validated connection into a link, and reports the link and its first packet to the core loop.
-async fn admit(
+/// Registers the link of an admitted learner, and reports it and its first packet to the core loop.
+fn admit(
     shared: &Arc<LinksContext>,
-    conn: PeerConnection,
-    who: &PeerAuthStatus,
-    first: Packet,
+    greeting: Greeting,
+    candidate: Candidate,
+    admission: Admission,
     from: SocketAddr,
 ) {
+    let Greeting { conn, who, first, server } = greeting;
     let from_text = match who {
         PeerAuthStatus::Authenticated(name) => format!("{from} as {}", name.escape_debug()),
         PeerAuthStatus::NotConfigured | PeerAuthStatus::Unauthenticated | PeerAuthStatus::Disconnected => {
             from.to_string()
         }
     };
-    let said = first.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok());
-    let server = said.and_then(|info| info.server);
-    if let Some(server) = server {
-        wait_until_id_is_free(shared, server, from).await;
-    }
     let link = shared.allocate_link_id();
-    shared.register(link, server, Some(from.ip()));
+    shared.register(link, Some(server), Some(from.ip()));
+    gate::register(shared, link, candidate, admission);
     run_link(shared, link, conn, false, Some(from), || {
         shared.emit(LinkEvent::Accepted { link, from: from_text });
+        if admission == Admission::Verified {
+            shared.emit(LinkEvent::Verified { link });
+        }
         shared.emit(LinkEvent::Packets { link, packets: vec![first], permit: InboxPermit::default() });
     });
 }

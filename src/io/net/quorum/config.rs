@@ -5,6 +5,7 @@
 //! [`super::Links::move_to`].
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::config::Settings;
@@ -48,6 +49,12 @@ pub struct LinksConfig {
     pub other_site: BTreeSet<ServerId>,
     /// `secondSite.bandwidth`, in bytes per second.
     pub site_bandwidth: Option<u64>,
+    /// `zoo.cfg` and the dynamic configuration file, which may list a learner before this member is restarted.
+    pub files: Vec<PathBuf>,
+    /// `quorum.learnerAddresses`.
+    pub learner_addresses: Vec<String>,
+    /// `reconfigEnabled`.
+    pub admits_joiners: bool,
 }
 
 impl LinksConfig {
@@ -99,6 +106,9 @@ impl LinksConfig {
             follower_nodelay: quorum.follower_nodelay,
             other_site: other_site.into_iter().map(|id| ServerId(id.cast_signed())).collect(),
             site_bandwidth: quorum.site_bandwidth,
+            files: quorum.config_file.iter().chain(&quorum.dynamic_config_file).cloned().collect(),
+            learner_addresses: quorum.learner_addresses.clone(),
+            admits_joiners: quorum.reconfig_enabled,
         }
     }
 }

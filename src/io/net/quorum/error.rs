@@ -47,6 +47,8 @@ pub enum LinkError {
     OutboxFull { limit: usize },
     #[error("this server closed the connection")]
     HungUp,
+    #[error("the learner is no longer admitted: {0}")]
+    NotAdmitted(#[from] crate::zab::admission::Objection),
     #[error("the peer did not read the remaining data in time")]
     HangupTimeout,
 }

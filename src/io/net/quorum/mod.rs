@@ -13,6 +13,7 @@
 //! | `keep_alive` | keep-alives that are sent while the core loop is busy |
 //! | `bandwidth` | the bandwidth limit for links to the other site |
 //! | `accept` | incoming connections from learners |
+//! | `gate`, `evidence` | the admission of a learner |
 //! | `dial` | outgoing connections to a leader, or to a follower that serves observers |
 //!
 //! # Invariants
@@ -23,13 +24,15 @@
 //! * The end of a link is reported at most once, and no events follow it. Link ids are never reused.
 //! * A link that is paused by [`Links::pause_reading`] is not read, so the peer experiences TCP backpressure.
 //! * The core loop learns of an incoming connection only after the peer has passed the configured
-//!   authentication and sent a valid first packet. Any earlier failure closes only that connection.
+//!   authentication, has sent a valid first packet and is admitted. Any earlier failure closes only that connection.
 
 mod accept;
 mod bandwidth;
 pub(crate) mod config;
 mod dial;
 mod error;
+mod evidence;
+mod gate;
 mod keep_alive;
 mod outbox;
 mod receive;
@@ -65,6 +68,7 @@ use bandwidth::Bandwidth;
 pub use config::LinksConfig;
 pub(crate) use error::LinkError;
 pub use error::StreamError;
+pub(crate) use gate::Gate;
 use outbox::{LinkOutbox, QueueMeter};
 pub(crate) use types::{Chunks, InboxPermit, LinkEvents};
 pub use types::{LinkEvent, LinkOut, Staging, StagingProvider};
@@ -115,6 +119,12 @@ struct PortListener {
     generation: u64,
 }
 
+impl PortListener {
+    fn is_open(&self) -> bool {
+        !self.accept_tasks.is_empty()
+    }
+}
+
 /// The listening state of both ports.
 struct Listeners {
     quorum: Mutex<PortListener>,
@@ -142,6 +152,7 @@ struct LinksContext {
     links: Mutex<BTreeMap<LinkId, LinkEntry>>,
     histories: Mutex<BTreeMap<(ServerId, LinkPort), Arc<AddressHistory>>>,
     listeners: Listeners,
+    gate: Arc<Gate>,
     /// The id for the next accepted link.
     next_accepted_id: AtomicU64,
     /// The bandwidth limit shared by all links to learners in the other site.
@@ -200,6 +211,7 @@ impl LinksContext {
     /// Does nothing if the link has already ended.
     fn close_link(&self, link: LinkId, why: LinkError) {
         let Some(ended) = self.links.lock().remove(&link) else { return };
+        self.gate.link_closed(link);
         let closed_by_peer = !ended.outbox.was_hung_up();
         ended.tasks.iter().for_each(AbortHandle::abort);
         if let Some((at, _)) = ended.unanswered {
@@ -264,6 +276,7 @@ impl Links {
             links: Mutex::default(),
             histories: Mutex::default(),
             listeners,
+            gate: Arc::default(),
             next_accepted_id: AtomicU64::new(2),
             paused: watch::Sender::new(None),
             acceptor: Arc::new(PeerAcceptor::new("quorum", LINK_THREADS)?),
@@ -277,7 +290,13 @@ impl Links {
     pub fn set_ensembles(&self, active: &Arc<Ensemble>, next: Option<&Arc<Ensemble>>) {
         let members = std::iter::once(active).chain(next).flat_map(|ensemble| ensemble.members.values());
         self.shared.hosts.set(members.flat_map(|member| &member.addresses).map(|at| at.host.as_str()));
-        *self.shared.ensembles.write() = std::iter::once(active).chain(next).cloned().collect();
+        let ensembles: Vec<_> = std::iter::once(active).chain(next).cloned().collect();
+        self.shared.ensembles.write().clone_from(&ensembles);
+        self.shared.gate.set_ensembles(ensembles);
+    }
+
+    pub(crate) fn gate(&self) -> Arc<Gate> {
+        Arc::clone(&self.shared.gate)
     }
 
     /// Opens the quorum port if `leads` is true, and closes it otherwise. Established links are not affected.

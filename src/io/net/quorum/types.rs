@@ -85,6 +85,8 @@ pub enum LinkEvent {
         /// The learner's address and, if it authenticated, its name. The text is escaped for logging.
         from: String,
     },
+    /// The learner on an accepted link is known to be a listed member.
+    Verified { link: LinkId },
     /// A link has ended, or could not be established.
     Down { link: LinkId, why: LinkError },
     /// Packets have arrived.

@@ -25,12 +25,14 @@ use crate::net::election::ElectionNetwork;
 use crate::net::peering::PeerAuth;
 use crate::net::quorum::{LinkOut, LinkPort, Links};
 use crate::os::clock;
+use crate::peer_proto::LinkToken;
 use crate::server::ensemble::config_files::ConfigFiles;
 use crate::server::ensemble::kept_config::FallbackConfig;
 use crate::server::failure::ConfigNotSaved;
 use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::state::ServerState;
 use crate::storage::{Dirs, LogReader};
+use crate::types::session_secret::SecretKey;
 
 /// Connects a member to the network, its clients, its configuration files and its metrics.
 pub(crate) struct MemberIo<D: Disk> {
@@ -42,6 +44,8 @@ pub(crate) struct MemberIo<D: Disk> {
     pub status: Arc<EnsembleStatus>,
     /// Authenticates other members.
     pub auth: Arc<PeerAuth>,
+    /// The source of the tokens of this member's links.
+    pub entropy: SecretKey,
     /// The active ensemble configuration.
     pub active: Arc<Ensemble>,
     /// A configuration that has been proposed but not yet committed.
@@ -84,6 +88,13 @@ impl<D: Disk + Sync> MemberIo<D> {
                 self.metrics.record_incomplete_history();
             }
             MemberOutput::Warning(warning) => warn!("{warning}"),
+            MemberOutput::NotAdmitted => warn!(
+                "the leader has not admitted this member yet; if it is new, add its server line on the other members; \
+                 oxkeeper status shows the leader's reason"
+            ),
+            MemberOutput::SecretChanged(stage) => {
+                info!("the automatic session secret is now {}", stage.name())
+            }
             MemberOutput::Disk(_) => {}
             output => self.send_to_peers(output),
         }
@@ -97,6 +108,7 @@ impl<D: Disk + Sync> MemberIo<D> {
             MemberOutput::Heartbeat { to, heartbeat } => election.send_heartbeat(to, &heartbeat),
             MemberOutput::Probe { to, probe } => election.send_probe(to, &probe),
             MemberOutput::Dial { link, to, relay } => {
+                self.auth.call_backs.set_own_token(LinkToken::new(&self.entropy, link));
                 links.dial(link, to, if relay { LinkPort::Observers } else { LinkPort::Quorum });
             }
             MemberOutput::Send { link, item } => {
@@ -254,6 +266,7 @@ impl<D: Disk + Sync> MemberIo<D> {
         if let Some(sites) = member.site_status() {
             self.metrics.update_sites(&sites);
         }
+        self.status.set_secret_progress(member.secret_progress());
         self.status.set_status(member.status());
         self.learners.publish(member, &self.status);
     }

@@ -148,7 +148,6 @@ pub(crate) fn member(
 ) -> Result<EnsembleMember<RealDisk>, ServerFailure> {
     let settings = server.settings;
     let me = own_server_id(&settings.quorum)?;
-    let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble));
     let auth =
         PeerAuth::new(settings).map_err(|why| ServerFailure::new(ExitCode::Invocation, why.to_string()))?;
     let auth = Arc::new(auth);
@@ -156,12 +155,15 @@ pub(crate) fn member(
         server.keys.register_quorum_tls(tls, settings.quorum.ssl_reload_cert_files);
     }
     let net = connect(&server, me, &auth, handles)?;
-    let config = config(settings, me, server.replica.clone());
+    let status = Arc::new(EnsembleStatus::new(me, &settings.quorum.ensemble, net.1.gate()));
+    let entropy = entropy::key()?;
+    let config = MemberConfig { entropy: Some(entropy), ..config(settings, me, server.replica.clone()) };
     let io = MemberIo {
         net: Some(net),
         server: Arc::clone(server.state),
         status,
         auth,
+        entropy,
         active: Arc::new(settings.quorum.ensemble.clone()),
         next: settings.quorum.last_seen.clone().map(Arc::new),
         files: config_files(&settings.quorum, me),
@@ -241,6 +243,7 @@ fn link_message(event: LinkEvent) -> CoreMessage {
         }
         LinkEvent::Up { link } => MemberInput::LinkUp { link },
         LinkEvent::Accepted { link, from } => MemberInput::LinkAccepted { link, from },
+        LinkEvent::Verified { link } => MemberInput::LinkVerified { link },
         LinkEvent::Down { link, why } => MemberInput::LinkDown { link, why: why.to_string() },
         LinkEvent::Progress { link } => MemberInput::Progress { link },
         LinkEvent::Sent { link } => MemberInput::Sent { link },

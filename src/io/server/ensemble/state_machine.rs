@@ -95,6 +95,9 @@ impl<D: Disk + Sync> StateMachine for EnsembleMember<D> {
             DiskDone::DivergenceSaved(Err(why)) => {
                 warn!("cannot save a report on the digest mismatch: {why}")
             }
+            DiskDone::SecretStored(Err(why)) => {
+                warn!("{why}; the write of the session secret will be repeated")
+            }
             _ => {}
         }
         self.member.handle(MemberInput::Disk(done), now);

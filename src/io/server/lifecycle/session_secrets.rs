@@ -11,11 +11,15 @@ use crate::config::Settings;
 use crate::control::problem::{Problem, ProblemKind};
 use crate::control::reload_socket::ReloadMode;
 use crate::error::ExitCode;
+use crate::os::disk::RealDisk;
+use crate::os::entropy;
 use crate::os::secrecy::can_be_reread;
 use crate::replica::Shared;
 use crate::server::failure::ServerFailure;
 use crate::session::{SessionPasswords, SessionSecrets};
+use crate::storage::{Dirs, session_secret};
 use crate::tls::store::read_bounded;
+use crate::types::session_secret::AutomaticSecret;
 use crate::types::text_file::TextFile;
 
 const MAX_FILE_BYTES: usize = 16 << 10;
@@ -54,6 +58,28 @@ pub(crate) fn load(settings: &Settings) -> Result<SessionPasswords, ServerFailur
         log_fingerprints(&passwords.fingerprints());
     }
     Ok(passwords)
+}
+
+/// Reads the automatic secret at startup. A member that cannot read it gets it from the others.
+pub(crate) fn load_automatic(passwords: &SessionPasswords, dirs: &Dirs) {
+    match session_secret::load(&RealDisk::new(), dirs) {
+        Ok(Some(secret)) => drop(passwords.set_automatic(secret)),
+        Ok(None) => {}
+        Err(why) => warn!("{why}; sessions from before this start may have to be opened again"),
+    }
+}
+
+/// Makes the secret of a standalone server, unless it has one.
+pub(crate) fn make_automatic(passwords: &SessionPasswords, dirs: &Dirs) -> Result<(), ServerFailure> {
+    if passwords.automatic().is_some() || passwords.has_file() {
+        return Ok(());
+    }
+    match session_secret::store(&RealDisk::new(), dirs, AutomaticSecret::held(entropy::key()?)) {
+        Ok(stored) => drop(passwords.set_automatic(*stored.get())),
+        // A server with a full disk must start, so that znodes can be deleted.
+        Err(why) => warn!("{why}; session passwords do not depend on a secret until the next start"),
+    }
+    Ok(())
 }
 
 /// Reads the secrets again, and returns whether they have changed. After an error the previous ones stay in use.

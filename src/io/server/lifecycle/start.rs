@@ -378,6 +378,7 @@ impl Starting {
     /// Creates the state machine and starts the server's threads. A standalone server serves from here on,
     /// and a member as soon as it has a role.
     pub(crate) fn serve(self, found: RecoveredData) -> Result<RunningServer, ServerFailure> {
+        session_secrets::load_automatic(&self.replica.passwords, &self.dirs);
         match found {
             RecoveredData::Standalone(start) => self.serve_standalone(*start),
             RecoveredData::Member(files) => self.serve_member(*files),
@@ -392,6 +393,7 @@ impl Starting {
 
     fn serve_standalone(self, start: LoadedDatabase<RealDisk>) -> Result<RunningServer, ServerFailure> {
         self.report_partial_log(&start);
+        session_secrets::make_automatic(&self.replica.passwords, &self.dirs)?;
         let settings = &self.settings;
         let config = self.replica.clone();
         let policy = SnapshotPolicy::new(&settings.storage, entropy::seed());

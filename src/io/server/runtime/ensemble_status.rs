@@ -19,7 +19,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::config::quorum::Ensemble;
-use crate::member::{MemberStatus, RoleChange, TransferError};
+use crate::member::{MemberStatus, RoleChange, SecretProgress, TransferError};
+use crate::net::quorum::Gate;
 use crate::os::clock;
 use crate::types::{Instant, ServerId, ServerRole, Zxid};
 use crate::zab::sites::PromotionReport;
@@ -67,6 +68,8 @@ pub(crate) struct EnsembleStatus {
     ensemble: Mutex<Arc<Ensemble>>,
     /// Empty unless this member is the leader.
     learners: Mutex<Vec<LearnerSummary>>,
+    pub gate: Arc<Gate>,
+    secret_progress: Mutex<SecretProgress>,
     /// Callers that are waiting for the result of a leadership transfer, oldest request first.
     transfer_waiters: Mutex<VecDeque<Sender<TransferResult>>>,
     /// Callers that are waiting for the result of a promotion, oldest request first.
@@ -78,7 +81,7 @@ pub(crate) type TransferResult = Result<(), TransferError>;
 
 impl EnsembleStatus {
     /// Creates the status of a member in the LOOKING state.
-    pub(crate) fn new(me: ServerId, ensemble: &Ensemble) -> EnsembleStatus {
+    pub(crate) fn new(me: ServerId, ensemble: &Ensemble, gate: Arc<Gate>) -> EnsembleStatus {
         let role = CurrentRole { role: ServerRole::Looking, leader: None, epoch: 0, since: clock::mono() };
         EnsembleStatus {
             me,
@@ -88,6 +91,8 @@ impl EnsembleStatus {
             abstention: Mutex::default(),
             ensemble: Mutex::new(Arc::new(ensemble.clone())),
             learners: Mutex::default(),
+            gate,
+            secret_progress: Mutex::default(),
             transfer_waiters: Mutex::default(),
             promotions: Mutex::default(),
         }
@@ -105,6 +110,14 @@ impl EnsembleStatus {
     /// Publishes the member's statistics. Called after each batch of the core loop.
     pub(crate) fn set_status(&self, status: MemberStatus) {
         *self.status.lock() = Some(status);
+    }
+
+    pub(crate) fn set_secret_progress(&self, progress: &SecretProgress) {
+        self.secret_progress.lock().clone_from(progress);
+    }
+
+    pub(crate) fn secret_progress(&self) -> SecretProgress {
+        self.secret_progress.lock().clone()
     }
 
     pub(crate) fn set_abstention(&self, abstention: Option<String>) {
@@ -231,7 +244,7 @@ mod tests {
     #[test]
     fn each_caller_receives_the_result_of_its_own_transfer_request() {
         let ensemble = Ensemble::parse("server.1=127.0.0.1:2888:3888:participant\nversion=0", true).unwrap();
-        let status = EnsembleStatus::new(ServerId(1), &ensemble);
+        let status = EnsembleStatus::new(ServerId(1), &ensemble, Arc::default());
         let [first, second, third] = [(); 3].map(|()| status.request_transfer(|| true));
         status.finish_transfer(Err(TransferError::EarlierRequestPending));
         status.finish_transfer(Ok(()));

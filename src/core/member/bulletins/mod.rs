@@ -1,0 +1,179 @@
+//! Exchanges [bulletins](crate::peer_proto::Bulletin) with a member's master and with its learners.
+//!
+//! A leader and a relay treat their learners alike. What a leader decides, a relay takes from its own master.
+//!
+//! # Invariants
+//!
+//! * No bulletin is sent to a peer that has not shown that it understands them.
+//! * The session secret is sent to, or taken from, a learner only over a verified link.
+//! * A change of the doubts is sent before any later proposal.
+
+mod secret;
+pub(super) mod state;
+
+use super::context::MemberContext;
+use super::io::MemberOutput;
+use crate::peer_proto::{Bulletin, DoubtList, LearnerInfo, LinkToken, Packet, PacketKind, Touch};
+use crate::types::{Instant, LinkId, SessionId, mutant};
+use state::Position;
+use std::time::Duration;
+
+/// The interval at which the secret is reviewed although nothing has arrived.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
+
+impl MemberContext {
+    /// Looks at a packet before the role does.
+    #[inline]
+    pub(super) fn observe_packet(&mut self, position: Position, link: LinkId, packet: &Packet, now: Instant) {
+        match packet.kind {
+            _ if self.config.entropy.is_none() => {}
+            PacketKind::FollowerInfo | PacketKind::ObserverInfo => self.identify_learner(link, packet),
+            PacketKind::Ping => self.count_activity(position, link, packet, now),
+            PacketKind::Bulletin => match (position, Bulletin::from_packet(packet)) {
+                (_, None) => {}
+                (Position::Learner { uplink }, Some(bulletin)) if link == uplink => {
+                    self.handle_master_bulletin(link, bulletin, now);
+                }
+                (_, Some(bulletin)) => self.handle_learner_bulletin(position, link, bulletin, now),
+            },
+            _ => {}
+        }
+    }
+
+    fn identify_learner(&mut self, link: LinkId, packet: &Packet) {
+        let Some(learner) = self.bulletins.learners.get_mut(&link) else { return };
+        learner.server = packet.data.as_ref().and_then(|data| LearnerInfo::decode(data).ok()?.server);
+        learner.has_token = LinkToken::of(packet).is_some();
+        self.bulletins.sent_doubts = None;
+        self.bulletins.review_soon();
+    }
+
+    /// Counts the latch owners that ZooKeeper or 0.7.0 reports as active as served. It cannot be asked, and the
+    /// listings would wait for as long as such an owner lives.
+    fn count_activity(&mut self, position: Position, link: LinkId, pong: &Packet, now: Instant) {
+        let is_old = self.bulletins.learners.get(&link).is_some_and(|learner| !learner.has_token);
+        let Some(data) = pong.data.as_ref().filter(|_| is_old && self.replica.has_latch_owners()) else {
+            return;
+        };
+        let touches = Touch::decode_list(data).unwrap_or_default();
+        let owners = self.replica.latch_owners_among(touches.iter().map(|touch| touch.session));
+        let ages = owners.into_iter().map(|owner| (owner, Duration::ZERO)).collect();
+        self.pass_up_ages(position, None, ages, now);
+    }
+
+    fn handle_master_bulletin(&mut self, uplink: LinkId, bulletin: Bulletin, now: Instant) {
+        match bulletin {
+            Bulletin::NotAdmitted => {
+                if !std::mem::replace(&mut self.bulletins.has_been_turned_away, true) {
+                    self.outbox.push(MemberOutput::NotAdmitted);
+                }
+            }
+            Bulletin::Secret { secret, unsettled } => {
+                let master = self.bulletins.master.get_or_insert_default();
+                master.secret = secret;
+                master.unsettled = unsettled;
+                self.bulletins.has_been_turned_away = false;
+                self.bulletins.review_soon();
+            }
+            Bulletin::Doubts(list) => self.replica.adopt_doubts(&list),
+            Bulletin::WhenServed { asked, owners } => {
+                let ages = self.replica.service_ages(&owners, now);
+                self.pass_up_ages(Position::Learner { uplink }, Some(asked), ages, now);
+                self.ask_learners(asked, owners);
+            }
+            Bulletin::Support { .. } | Bulletin::Served { .. } => {}
+        }
+    }
+
+    fn handle_learner_bulletin(
+        &mut self,
+        position: Position,
+        link: LinkId,
+        bulletin: Bulletin,
+        now: Instant,
+    ) {
+        let Some(learner) = self.bulletins.learners.get_mut(&link) else { return };
+        match bulletin {
+            Bulletin::Support { secret, members } => {
+                learner.secret = secret;
+                learner.members = members;
+                self.bulletins.review_soon();
+            }
+            Bulletin::Served { asked, ages } => self.pass_up_ages(position, asked, ages, now),
+            _ => {}
+        }
+    }
+
+    fn pass_up_ages(
+        &mut self,
+        position: Position,
+        asked: Option<Instant>,
+        ages: Vec<(SessionId, Duration)>,
+        now: Instant,
+    ) {
+        match position {
+            Position::Leader { .. } => self.replica.handle_service_ages(asked.unwrap_or(now), &ages, now),
+            Position::Learner { uplink } if !ages.is_empty() && self.bulletins.master.is_some() => {
+                self.outbox.packet(uplink, &Bulletin::Served { asked, ages }.to_packet());
+            }
+            Position::Learner { .. } => {}
+        }
+    }
+
+    fn ask_learners(&mut self, asked: Instant, owners: Vec<SessionId>) {
+        let question = Bulletin::WhenServed { asked, owners }.to_packet();
+        self.bulletins.native_links().for_each(|link| self.outbox.packet(link, &question));
+    }
+
+    /// Sends the bulletins that are due. This is called for each input, so it does little unless there are some.
+    #[inline]
+    pub(super) fn send_bulletins(&mut self, position: Position, now: Instant) {
+        if self.config.entropy.is_none() {
+            return;
+        }
+        if now >= self.bulletins.next_review {
+            self.bulletins.next_review = now + REVIEW_INTERVAL;
+            self.review_secret(position, now);
+        }
+        // A leader knows its doubts only once it has applied its history.
+        let is_current = self.bulletins.sent_doubts == Some(self.replica.doubts_version());
+        if !is_current && position != (Position::Leader { is_serving: false }) {
+            self.send_doubts();
+        }
+        let owners = self.replica.take_latch_question();
+        if !owners.is_empty() {
+            self.ask_learners(now, owners);
+        }
+    }
+
+    fn send_doubts(&mut self) {
+        let version = Some(self.replica.doubts_version());
+        self.bulletins.sent_doubts = version;
+        let mut packet = None;
+        for (link, learner) in &mut self.bulletins.learners {
+            if learner.has_token && learner.sent_doubts != version && !mutant::on("latch-doubts-unsent") {
+                learner.sent_doubts = version;
+                let packet =
+                    packet.get_or_insert_with(|| Bulletin::Doubts(self.replica.doubts()).to_packet());
+                self.outbox.packet(*link, packet);
+            }
+        }
+    }
+
+    /// Called before a learner writes `currentEpoch`. The secret gets to the disk first, so that a member which can
+    /// win an election has it.
+    pub(super) fn adopt_masters_secret(&mut self, uplink: LinkId, now: Instant) {
+        self.bulletins.has_adopted_history = true;
+        self.bulletins.review_soon();
+        self.send_bulletins(Position::Learner { uplink }, now);
+        // No leader would ever end the doubts of its predecessor.
+        if self.bulletins.master.is_none() {
+            self.replica.adopt_doubts(&DoubtList::default());
+        }
+    }
+
+    /// Returns whether the master keeps this learner waiting, because it does not recognize it as a member.
+    pub(super) fn is_turned_away(&self) -> bool {
+        self.bulletins.has_been_turned_away
+    }
+}

@@ -1,0 +1,124 @@
+//! The listings that wait for a doubted latch owner, each followed by the later requests of its connection.
+//!
+//! # Invariants
+//!
+//! * A parked request stays in flight on its connection, so no later one is answered on the connection's thread.
+//! * It does not count against the server's limits on requests in flight, which would delay other clients.
+
+use super::REVIEW_INTERVAL;
+use crate::limits::LARGE_REQUEST;
+use crate::proto::OpCode;
+use crate::replica::conn::ConnPhase;
+use crate::replica::conn::accept::weighted_size;
+use crate::replica::context::Context;
+use crate::replica::request::Request;
+use crate::replica::shared::Shared;
+use crate::types::{ConnId, Instant, Rule};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// Maximum memory for the parked requests of all connections, in bytes. A connection that needs more is closed.
+const PARKED_BYTES: usize = 64 << 20;
+
+/// The size of a request's header, which is not part of its record.
+const HEADER_BYTES: usize = 8;
+
+/// The share of the parked requests in the server's counts of requests in flight.
+#[derive(Debug, Default)]
+pub(crate) struct ParkedTotals {
+    pub requests: AtomicUsize,
+    pub large_bytes: AtomicUsize,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct ParkedRequests {
+    /// No queue is empty.
+    queues: BTreeMap<ConnId, Vec<Request>>,
+    memory: usize,
+    next_review: Instant,
+}
+
+impl ParkedRequests {
+    /// Parks the request if it has to wait, and otherwise returns it.
+    #[inline]
+    pub(crate) fn park(&mut self, cx: &mut Context<'_>, request: Request) -> Option<Request> {
+        let is_queued = self.queues.contains_key(&request.conn.id);
+        if !(is_queued || (cx.shared.doubts.exist() && must_wait(cx.shared, &request))) {
+            return Some(request);
+        }
+        Rule::LatchListingDelayed.mark_if(!is_queued);
+        if self.memory > PARKED_BYTES && request.conn.phase() != ConnPhase::Closed {
+            cx.drop_conn(&request.conn, "too many requests are waiting behind the listing of a latch");
+        }
+        request.conn.set_parked(true);
+        self.memory += memory(&request);
+        cx.shared.parked.requests.fetch_add(1, Ordering::Relaxed);
+        cx.shared.parked.large_bytes.fetch_add(large_bytes(&request), Ordering::Relaxed);
+        // The connection may have stopped reading while its requests counted.
+        cx.wakeups.add(&request.conn);
+        self.queues.entry(request.conn.id).or_default().push(request);
+        None
+    }
+
+    pub(crate) fn due(&self) -> Option<Instant> {
+        (!self.queues.is_empty()).then_some(self.next_review)
+    }
+
+    /// Removes the queues that need not wait any longer, and returns their requests. Those of a closed connection
+    /// are dropped, because its client may have sent newer ones elsewhere.
+    pub(crate) fn release(&mut self, cx: &mut Context<'_>) -> Vec<Request> {
+        if self.due().is_none_or(|due| cx.now.mono < due) {
+            return Vec::new();
+        }
+        self.next_review = cx.now.mono + REVIEW_INTERVAL / 4;
+        let mut released = Vec::new();
+        self.queues.retain(|_, queue| {
+            let waits = must_wait(cx.shared, &queue[0]);
+            if !waits {
+                released.append(queue);
+            }
+            waits
+        });
+        released.retain(|request| {
+            self.memory -= memory(request);
+            cx.shared.parked.requests.fetch_sub(1, Ordering::Relaxed);
+            cx.shared.parked.large_bytes.fetch_sub(large_bytes(request), Ordering::Relaxed);
+            request.conn.set_parked(false);
+            let is_closed = request.conn.phase() == ConnPhase::Closed;
+            if is_closed {
+                cx.finish_request(&request.conn);
+            }
+            !is_closed
+        });
+        released
+    }
+
+    /// Closes the connections that wait. Their earlier requests could not be repeated ahead of the parked ones.
+    pub(crate) fn role_ended(&mut self, cx: &mut Context<'_>) {
+        let conns = self.queues.values().map(|queue| &queue[0].conn);
+        for conn in conns.filter(|conn| conn.phase() != ConnPhase::Closed) {
+            cx.drop_conn(conn, "this server has lost its role while a listing of a latch was waiting");
+        }
+        self.next_review = Instant::default();
+        let open = self.release(cx);
+        assert!(open.is_empty() && self.memory == 0, "a request stays parked without a role");
+    }
+}
+
+fn must_wait(shared: &Shared, request: &Request) -> bool {
+    let delays = |op| shared.doubts.delay(&shared.store().tree, &request.conn, op, &request.record);
+    let is_listing = |op: &OpCode| matches!(op, OpCode::GetChildren | OpCode::GetChildren2);
+    request.conn.phase() != ConnPhase::Closed
+        && request.refusal.is_none()
+        && request.op.filter(is_listing).is_some_and(delays)
+}
+
+fn memory(request: &Request) -> usize {
+    size_of::<Request>() + request.record.len()
+}
+
+fn large_bytes(request: &Request) -> usize {
+    Some(weighted_size(request.op, HEADER_BYTES + request.record.len()))
+        .filter(|size| *size >= LARGE_REQUEST)
+        .unwrap_or(0)
+}
