@@ -142,7 +142,7 @@ impl ScriptedMember {
         loop {
             match timeout(LIMIT, self.events.recv()).await.expect("an event in time").expect("links") {
                 LinkEvent::Packets { packets, .. } => self.packets.extend(packets),
-                LinkEvent::Progress { .. } => {}
+                LinkEvent::Progress { .. } | LinkEvent::Verified { .. } => {}
                 other => return other,
             }
         }

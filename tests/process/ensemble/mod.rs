@@ -17,6 +17,7 @@ mod last_copy;
 mod memory;
 mod network;
 mod operations;
+mod protections;
 pub mod quarantine;
 mod restored;
 pub mod second_site;

@@ -85,6 +85,7 @@ async fn run_server(known: &ChildSite) {
         LinkEvent::Accepted { link, from } => println!("event accepted {link} {from}"),
         LinkEvent::Packets { link, packets, .. } => println!("event packets {link} {}", packets.len()),
         LinkEvent::Up { .. }
+        | LinkEvent::Verified { .. }
         | LinkEvent::Down { .. }
         | LinkEvent::Progress { .. }
         | LinkEvent::Sent { .. }

@@ -131,6 +131,20 @@ impl Network {
         Ok(address.into())
     }
 
+    /// Makes a member connect from a second address, as it seems to do behind NAT.
+    ///
+    /// # Errors
+    /// Returns the output of `ip` if it fails.
+    pub fn add_source_address(&self, id: u64) -> Result<IpAddr, String> {
+        let Namespace { name, interface, address, .. } = self.namespace(id);
+        let IpAddr::V4(first) = *address else { unreachable!("members have IPv4 addresses") };
+        let second = Ipv4Addr::from_bits(first.to_bits() + 50);
+        let network = format!("{}/24", Ipv4Addr::from_bits(first.to_bits() & !0xff));
+        ip(&["-n", name, "addr", "add", &second.to_string(), "dev", interface])?;
+        ip(&["-n", name, "route", "replace", &network, "dev", interface, "src", &second.to_string()])?;
+        Ok(second.into())
+    }
+
     /// Makes `hosts` and `localhost` the only host names that a member can resolve.
     ///
     /// # Errors

@@ -68,6 +68,9 @@ impl Node {
         let config = LinksConfig {
             other_site: Default::default(),
             site_bandwidth: None,
+            files: Vec::new(),
+            learner_addresses: Vec::new(),
+            admits_joiners: false,
             outbox_bytes: crate::limits::LINK_OUTBOX_BYTES,
             me: ServerId(me),
             listen: vec![PeerAddress { host: Some(host.clone()), port, stack: IpStack::Dual }],
@@ -121,6 +124,7 @@ impl Node {
         let LinkEvent::Accepted { link, .. } = self.event().await else {
             panic!("expected an Accepted event")
         };
+        assert!(matches!(self.event().await, LinkEvent::Verified { .. }));
         let first = self.packets().await;
         assert!(matches!(first[0].kind, PacketKind::FollowerInfo | PacketKind::ObserverInfo));
         link
@@ -445,12 +449,13 @@ async fn invalid_handshakes_never_reach_the_core() {
     };
     closed(b"GET / HTTP/1.1\r\n\r\n".to_vec()).await;
     closed(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03".to_vec()).await;
-    // A first packet of the wrong kind, an oversized one, a truncated one, and invalid ids.
+    // A first packet of the wrong kind, an oversized one, a truncated one, and missing or invalid ids.
     closed(Packet::bare(PacketKind::Ack, Zxid(1)).to_bytes().to_vec()).await;
     let huge = Packet::with(PacketKind::FollowerInfo, Zxid(0), Bytes::from(vec![0; 2000]));
     closed(huge.to_bytes().to_vec()).await;
     let cut = Packet::with(PacketKind::FollowerInfo, Zxid(0), Bytes::from(vec![0; 5]));
     closed(cut.to_bytes().to_vec()).await;
+    closed(Packet::bare(PacketKind::FollowerInfo, Zxid(0)).to_bytes().to_vec()).await;
     for id in [1, -1, i64::MIN] {
         closed(hello(id).to_vec()).await;
     }
