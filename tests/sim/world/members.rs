@@ -433,6 +433,10 @@ impl World {
                 }
                 MemberOutput::Disk(op) => self.queue_disk_op(who, op),
                 MemberOutput::Warning(warning) => self.handle_warning(who, &warning),
+                MemberOutput::NotAdmitted => self.trace(|| format!("{} is not admitted", id(who))),
+                MemberOutput::SecretChanged(stage) => {
+                    self.trace(|| format!("{}: the secret is {}", id(who), stage.name()));
+                }
                 MemberOutput::Role(change) => {
                     self.handle_role_change(who, &change);
                     if change.serving && change.leader.is_some() && self.plan.snapshots_after_elections {
