@@ -207,6 +207,8 @@ fn health(source: &dyn StatusSource, disclosure: Disclosure) -> String {
             fingerprints.iter().map(|fingerprint| format!("{fingerprint:08x}")).collect();
         problems += &format!("{}{}\n", problem::SESSION_SECRETS_LABEL, words.join(" "));
     }
+    problems.extend(source.secret_report().map(|report| report.line()));
+    problems.extend(source.irregular_learners().iter().map(|learner| learner.line()));
     match source.access_checksum() {
         Some(checksum) => format!("{problems}{}{checksum:08x}\n", problem::ACCESS_RULES_LABEL),
         None => problems,

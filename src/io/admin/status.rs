@@ -9,7 +9,9 @@ use std::net::SocketAddr;
 use std::ops::ControlFlow;
 
 use crate::control::headroom::Headroom;
+use crate::control::learners::IrregularLearner;
 use crate::control::problem::ProblemKind;
+use crate::control::session_secret::SecretReport;
 use crate::control::turned_away::RecentCounts;
 use crate::metrics::{BufferSizes, Gauges, Metrics, ServerStats};
 use crate::os::clock;
@@ -273,6 +275,14 @@ pub(crate) trait StatusSource {
     /// Returns the fingerprints of the session secrets, if there is a secret, for `hlth`.
     fn secret_fingerprints(&self) -> Option<Vec<u32>> {
         None
+    }
+    /// Returns the state of the automatic session secret, for `hlth`.
+    fn secret_report(&self) -> Option<SecretReport> {
+        None
+    }
+    /// Returns the learners that are refused or are not members, for `hlth`.
+    fn irregular_learners(&self) -> Vec<IrregularLearner> {
+        Vec::new()
     }
     /// Returns `sessionLeases` if this member has `peerSilenceMs=0`, for `hlth`.
     fn leases_without_fast_failover(&self) -> Option<bool> {

@@ -5,7 +5,11 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::problem::ProblemKind;
 use crate::zab::admission::{Admission, Objection};
+
+/// Precedes each [`IrregularLearner`] in a line after the list of problems.
+const LABEL: &str = "Learner: ";
 
 /// Why a learner is listed. The command and the server can be of different releases, so variants are only added.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -42,6 +46,30 @@ pub struct IrregularLearner {
     pub server: Option<i64>,
     pub from: IpAddr,
     pub standing: Standing,
+}
+
+impl IrregularLearner {
+    pub fn problem_kind(&self) -> ProblemKind {
+        match self.standing {
+            Standing::NotConfigured | Standing::ServedUnlisted | Standing::ServedUnverified => {
+                ProblemKind::LearnerIrregular
+            }
+            Standing::RefusedUnlisted
+            | Standing::RefusedDisowned
+            | Standing::RefusedAddress
+            | Standing::RefusedWithoutId => ProblemKind::LearnerRefused,
+        }
+    }
+
+    /// Returns the line for `hlth`. It has no tab, because earlier releases read such a line as a problem.
+    pub(crate) fn line(&self) -> String {
+        format!("{LABEL}{}\n", serde_json::to_string(self).expect("a learner has no map"))
+    }
+
+    /// Returns the learners in a reply to `hlth`, except those with a standing of a later release.
+    pub fn parse_all(reply: &str) -> Vec<IrregularLearner> {
+        reply.lines().filter_map(|line| serde_json::from_str(line.strip_prefix(LABEL)?).ok()).collect()
+    }
 }
 
 impl fmt::Display for IrregularLearner {

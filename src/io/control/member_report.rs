@@ -16,8 +16,16 @@ use crate::types::{SessionEnd, SessionId};
 #[derive(Serialize, Deserialize)]
 pub enum ReportRequest {
     Status,
-    Sessions { viewer: Viewer, query: SessionQuery },
-    Journal { viewer: Viewer, ids: BTreeSet<i64> },
+    Sessions {
+        viewer: Viewer,
+        query: SessionQuery,
+    },
+    Journal {
+        viewer: Viewer,
+        ids: BTreeSet<i64>,
+    },
+    /// Asks how far the retirement of the session secret is. The answer is a bare `RetirementState`.
+    Retirement,
 }
 
 /// The response to a [`ReportRequest`].

@@ -5,8 +5,9 @@
 //!
 //! | module | channel |
 //! |---|---|
-//! | [`problem`], [`headroom`], [`turned_away`] | the four-letter word `hlth` |
+//! | [`problem`], [`headroom`], [`turned_away`], [`learners`] | the four-letter word `hlth` |
 //! | [`reload_socket`], [`client_facts`] | the reload socket |
+//! | [`session_secret`] | `hlth`, the reload socket and inquiries |
 //! | [`sessions`] | the rescue socket |
 //! | [`member_report`] | inquiries on the election port |
 
@@ -16,5 +17,6 @@ pub mod learners;
 pub mod member_report;
 pub mod problem;
 pub mod reload_socket;
+pub mod session_secret;
 pub mod sessions;
 pub mod turned_away;

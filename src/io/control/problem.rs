@@ -218,6 +218,15 @@ kinds! {
     OldSessionSecret "old_session_secret" Warning Advisory Restartable
         "some sessions have a password from an older session secret",
         "keep that secret in sessionSecret.file until their clients have reconnected, as in a rolling restart";
+    SecretUnsupported "secret_unsupported" Warning Advisory Restartable
+        "a member does not know the automatic session secret, so its clients may expire",
+        "upgrade that member, or run oxkeeper reload --retire-secret on this one";
+    LearnerRefused "learner_refused" Warning Advisory Restartable
+        "a server that asks for the data is refused, because it is not known to be a member",
+        "oxkeeper status --ensemble names the server and the remedy";
+    LearnerIrregular "learner_irregular" Warning Advisory Restartable
+        "a server receives the data, but is not a verified member in this server's configuration",
+        "oxkeeper status --ensemble names the server and the remedy";
     AuditDroppedEarly "audit_dropped_early" Warning Advisory Restartable
         "audit records were deleted before audit.minRetentionHours had passed",
         "find the busiest client in the audit log; raise audit.file.maxCount, or set audit.whenFlooded=throttle";

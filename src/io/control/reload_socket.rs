@@ -1,5 +1,5 @@
 //! The socket through which `oxkeeper reload` asks a server to reload, and receives the verdict. Commands on the
-//! same host also ask for [facts about the clients](super::client_facts) through it.
+//! same host also ask for [facts about the clients](super::client_facts) through it, or retire the session secret.
 //!
 //! Its name is derived from the server's process id, so that the command needs nothing from a configuration that
 //! may be broken. The name is abstract: it needs no writable directory, and disappears with the process.
@@ -12,15 +12,19 @@
 use std::io;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::client_facts::{ClientFacts, FactsQuery};
+use super::session_secret::RetirementVerdict;
 
 pub(crate) const REQUEST_BYTES: usize = 7;
 /// This request is followed by a [`FactsQuery`], and by the end of the stream.
 pub(crate) const FACTS_REQUEST: [u8; REQUEST_BYTES] = *b"client\n";
+/// This request is followed by the time limit in seconds, in eight bytes.
+pub(crate) const RETIREMENT_REQUEST: [u8; REQUEST_BYTES] = *b"retire\n";
 /// Leaves room for the longest list of sessions, even if much of it has to be escaped.
 const MAX_REPLY_BYTES: u64 = 256 << 20;
 
@@ -83,14 +87,25 @@ pub async fn request(pid: i32, mode: ReloadMode) -> io::Result<Option<ReloadVerd
 pub async fn facts(pid: i32, query: &FactsQuery) -> Result<ClientFacts, FactsError> {
     let stream = connect(pid).await.ok_or(FactsError::Unsupported)?;
     let query = serde_json::to_vec(query).expect("the query has no map");
+    ask_if_known(stream, &[&FACTS_REQUEST[..], &query].concat()).await?.ok_or(FactsError::Unsupported)
+}
+
+/// Asks the server with this process id to retire the automatic session secret, and to wait at most `seconds` for the
+/// result. Returns `None` if that process does not listen, or does not know the request.
+pub async fn retire_secret(pid: i32, seconds: u64) -> io::Result<Option<RetirementVerdict>> {
+    let Some(stream) = connect(pid).await else { return Ok(None) };
+    ask_if_known(stream, &[&RETIREMENT_REQUEST[..], &seconds.to_be_bytes()].concat()).await
+}
+
+async fn ask_if_known<T: DeserializeOwned>(stream: UnixStream, request: &[u8]) -> io::Result<Option<T>> {
     // An earlier release closes the connection, which is a reset if it has not read the whole request.
-    match round_trip(stream, &[&FACTS_REQUEST[..], &query].concat()).await {
-        Ok(reply) if reply.is_empty() => Err(FactsError::Unsupported),
-        Ok(reply) => Ok(serde_json::from_slice(&reply).map_err(io::Error::from)?),
+    match round_trip(stream, request).await {
+        Ok(reply) if reply.is_empty() => Ok(None),
+        Ok(reply) => Ok(Some(serde_json::from_slice(&reply)?)),
         Err(why) if matches!(why.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) => {
-            Err(FactsError::Unsupported)
+            Ok(None)
         }
-        Err(why) => Err(why.into()),
+        Err(why) => Err(why),
     }
 }
 

@@ -6,6 +6,7 @@
 mod leases;
 mod member;
 mod problems;
+mod protections;
 mod rejoin;
 mod report;
 mod secrets;

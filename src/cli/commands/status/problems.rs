@@ -7,9 +7,11 @@ use super::leases;
 use super::secrets;
 use crate::client::{HostPort, sanitize};
 use crate::control::headroom::Headroom;
+use crate::control::learners::IrregularLearner;
 use crate::control::problem::{
     ABSTENTION_LABEL, ACCESS_RULES_LABEL, Impact, ProblemKind, REPORT_HEADING, UNDISCLOSED,
 };
+use crate::control::session_secret::SecretReport;
 use crate::control::turned_away::RecentCounts;
 use crate::ensemble::connection::probe::{CLOSED, ProbeFailure, ProbeResult, Prober};
 
@@ -47,6 +49,10 @@ pub(super) struct SelfReport {
     /// `None` for a standalone server, for ZooKeeper and for earlier releases.
     pub headroom: Option<Headroom>,
     pub turned_away: RecentCounts,
+    pub secret: Option<SecretReport>,
+    /// Whether it is serving, and is known to run ZooKeeper or a release without the automatic session secret.
+    pub is_older: bool,
+    pub learners: Vec<IrregularLearner>,
 }
 
 impl MemberProblem {
@@ -88,18 +94,25 @@ pub(super) fn query(
             None => probe.trouble.is_none().then(secrets::of_zookeeper),
         };
         fingerprints.extend(own_secrets.map(|own| (index, own)));
-        match &answer {
-            _ if probe.trouble.is_some() => {}
-            Some(Err(error)) if !CLOSED.contains(&error.kind()) => {}
-            Some(Ok(text)) => checksums.extend([(index, access_checksum(text))]),
-            _ => checksums.extend([(index, None)]),
-        }
+        // The text is empty for a serving member that does not know the word.
+        let reply = match &answer {
+            _ if probe.trouble.is_some() => None,
+            Some(Err(error)) if !CLOSED.contains(&error.kind()) => None,
+            Some(Ok(text)) => Some(text.as_str()),
+            _ => Some(""),
+        };
+        checksums.extend(reply.map(|text| (index, access_checksum(text))));
+        let secret = reply.and_then(SecretReport::parse);
+        let is_older = reply.is_some() && secret.is_none();
+        let learners: Vec<_> =
+            answer.iter().flatten().flat_map(|text| IrregularLearner::parse_all(text)).collect();
         timings.extend(answer.iter().flatten().filter_map(|text| Some((index, leases::parse(text)?))));
         let headroom = answer.iter().flatten().find_map(|text| Headroom::parse(text));
         let turned_away =
             answer.iter().flatten().map(|text| RecentCounts::parse(text)).next().unwrap_or_default();
-        let problems = answer.map_or_else(|| from_metrics(probe), |answer| evaluate(answer, probe));
-        reports.push(SelfReport { problems, headroom, turned_away });
+        let mut problems = answer.map_or_else(|| from_metrics(probe), |answer| evaluate(answer, probe));
+        name_learners(&mut problems, &learners);
+        reports.push(SelfReport { problems, headroom, turned_away, secret, is_older, learners });
     }
     let expected = expected_checksum(&checksums.values().flatten().copied().collect::<Vec<_>>(), configured);
     for (index, checksum) in checksums.into_iter().filter(|(_, checksum)| *checksum != expected) {
@@ -112,6 +125,19 @@ pub(super) fn query(
         reports[index].problems.push(MemberProblem::without_kind(impact, text.to_owned()));
     }
     reports
+}
+
+/// Replaces the general description of a problem with one for each learner.
+fn name_learners(problems: &mut Vec<MemberProblem>, learners: &[IrregularLearner]) {
+    problems.retain(|problem| learners.iter().all(|learner| problem.kind != Some(learner.problem_kind())));
+    problems.extend(learners.iter().map(|learner| {
+        let kind = learner.problem_kind();
+        MemberProblem {
+            impact: kind.impact(),
+            text: format!("{learner} ({})", kind.name()),
+            kind: Some(kind),
+        }
+    }));
 }
 
 fn describe_other_rules(checksum: Option<u32>, probe: &ProbeResult) -> &'static str {

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::protections::SecretSummary;
 use super::rejoin::Rejoin;
 use super::survey::{CATCH_UP, EnsembleSurvey, SiteMembers, lag};
 use super::takeover::Takeover;
@@ -18,6 +19,7 @@ use super::turned_away::LocalRefusals;
 use crate::common::exit::ExitStatus;
 use crate::common::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
+use crate::control::learners::IrregularLearner;
 use crate::control::problem::Impact;
 use crate::control::turned_away::RecentCounts;
 use crate::ensemble::connection::probe::{ProbeFailure, ProbeResult};
@@ -100,6 +102,9 @@ pub(crate) struct ReportedHealth {
     /// These are not among the `warnings`, because any client can cause them, and scripts may act on those.
     #[serde(skip_serializing_if = "RecentCounts::is_empty")]
     pub turned_away: RecentCounts,
+    /// The servers that it refuses, or serves although they are not verified members. Each also has a warning.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub learners: Vec<IrregularLearner>,
 }
 
 /// Whether it is safe to stop a member now, and why.
@@ -127,6 +132,8 @@ pub(crate) struct EnsembleHealth {
     pub can_stop: Vec<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_to_stop: Option<StopVerdict>,
+    /// `None` if no serving member reports it.
+    pub session_secret: Option<SecretSummary>,
     /// What the members' reports cannot show, with the command that tests it.
     pub not_checked: Vec<String>,
     #[serde(skip)]
@@ -160,6 +167,7 @@ impl EnsembleHealth {
             problems,
             can_stop: ids.filter(|id| assessment.stop_verdict(*id).safe).collect(),
             safe_to_stop: to_stop.map(|id| assessment.stop_verdict(id)),
+            session_secret: assessment.secret,
             not_checked: not_checked(survey, to_stop),
             members: assessment.members,
             local_refusals: None,
@@ -186,6 +194,7 @@ struct Assessment<'a> {
     /// The members of the standby site.
     standby: BTreeSet<u64>,
     leader: Option<u64>,
+    secret: Option<SecretSummary>,
     members: Vec<ReportedHealth>,
 }
 
@@ -195,7 +204,8 @@ impl<'a> Assessment<'a> {
         let leaders = with_role(survey, MemberRole::Leader);
         // If several members claim to be the leader, none of them is trusted as the reference for the lag.
         let leader = leaders.first().copied().filter(|_| leaders.len() == 1);
-        let mut assessment = Assessment { survey, ensemble, standby, leader, members: Vec::new() };
+        let secret = SecretSummary::of(survey);
+        let mut assessment = Assessment { survey, ensemble, standby, leader, secret, members: Vec::new() };
         let ids: BTreeSet<u64> =
             survey.ensemble.members.keys().chain(survey.probes.keys()).copied().collect();
         assessment.members = ids.into_iter().map(|id| assessment.member(id)).collect();
@@ -230,6 +240,7 @@ impl<'a> Assessment<'a> {
                 problems: vec![problem],
                 warnings: Vec::new(),
                 turned_away: RecentCounts::default(),
+                learners: Vec::new(),
             };
         };
         let lag = self.leader_zxid().zip(probe.zxid()).map(|(leader, member)| lag(leader, member));
@@ -238,6 +249,10 @@ impl<'a> Assessment<'a> {
         // sync. Lesser problems are added only afterwards, because they do not affect `in_sync`.
         let in_sync = problems.is_empty() && (lag.is_some() || self.is_standalone());
         problems.extend(self.reported(id, &[Impact::Degraded]));
+        let own = self.survey.reported.get(&id);
+        let mut warnings = self.reported(id, &[Impact::Advisory]);
+        let unknown_secret = self.secret.filter(|_| own.is_some_and(|own| own.is_older));
+        warnings.extend(unknown_secret.and_then(|secret| secret.risk_on_older_member()));
         ReportedHealth {
             id,
             address: Some(probe.server.clone()),
@@ -251,8 +266,9 @@ impl<'a> Assessment<'a> {
             version: probe.srvr.get("Zookeeper version").map(|text| short_version(text)),
             znodes: probe.srvr.get("Node count").and_then(|count| count.parse().ok()),
             problems,
-            warnings: self.reported(id, &[Impact::Advisory]),
-            turned_away: self.survey.reported.get(&id).map(|own| own.turned_away.clone()).unwrap_or_default(),
+            warnings,
+            turned_away: own.map(|own| own.turned_away.clone()).unwrap_or_default(),
+            learners: own.map(|own| own.learners.clone()).unwrap_or_default(),
         }
     }
 

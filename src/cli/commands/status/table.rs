@@ -30,6 +30,9 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
     for problem in &report.problems {
         writeln!(out, "problem: {problem}")?;
     }
+    if let Some(secret) = &report.session_secret {
+        writeln!(out, "{}", secret.line())?;
+    }
     for subject in &report.not_checked {
         writeln!(out, "not checked: {subject}")?;
     }

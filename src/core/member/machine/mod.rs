@@ -489,11 +489,6 @@ impl Member {
         &self.cx.secret_keeper.progress
     }
 
-    /// Returns whether the master keeps this learner waiting, because it does not recognize it as a member.
-    pub fn is_turned_away(&self) -> bool {
-        self.cx.is_turned_away()
-    }
-
     /// Returns `None` if there is no second site.
     pub fn site_status(&self) -> Option<SiteStatus> {
         self.cx.second_site.get().map(Sites::status)

@@ -26,6 +26,7 @@ use crate::net::election::{Inquiries, Protection};
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase};
 use crate::server::telemetry::ended_sessions::identity_of;
+use crate::server::telemetry::protections::retirement_state;
 use crate::server::telemetry::source::WordSource;
 use crate::types::{Id, ServerRole};
 use crate::version::FULL_VERSION;
@@ -99,6 +100,9 @@ pub(crate) fn answer_inquiries(
                 check(&viewer).map(|()| ConsoleResponse::Sessions(sessions(&context, &query)))
             }
             ReportRequest::Journal { viewer, ids } => check(&viewer).map(|()| journal(&context, &ids)),
+            ReportRequest::Retirement => {
+                return serde_json::to_vec(&retirement_state(context.monitor())?).ok();
+            }
         };
         let answer = answer.unwrap_or_else(ConsoleResponse::Withheld);
         serde_json::to_vec(&answer).ok()

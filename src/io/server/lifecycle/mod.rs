@@ -13,6 +13,7 @@ pub mod preflight;
 pub mod private_tmp;
 pub mod reload;
 pub(crate) mod reload_socket;
+pub(crate) mod retirement;
 pub mod session_secrets;
 pub(crate) mod start;
 pub(crate) mod stop;

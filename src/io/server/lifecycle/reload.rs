@@ -87,7 +87,7 @@ impl Reloader {
         Reloader { state, admission, keys, monitor, logins, audit, groups, roles, reloads: Arc::default() }
     }
 
-    pub(in crate::server) fn monitor(&self) -> &ServerMonitor {
+    pub(in crate::server) fn monitor(&self) -> &Arc<ServerMonitor> {
         &self.monitor
     }
 

@@ -8,10 +8,14 @@ use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
 use crate::control::client_facts::{ClientFacts, FactsQuery};
-use crate::control::reload_socket::{FACTS_REQUEST, REQUEST_BYTES, ReloadMode, ReloadVerdict, address};
+use crate::control::reload_socket::{
+    FACTS_REQUEST, REQUEST_BYTES, RETIREMENT_REQUEST, ReloadMode, ReloadVerdict, address,
+};
+use crate::control::session_secret::RetirementVerdict;
 
 /// A query lists the paths of two configurations.
 const MAX_QUERY_BYTES: u64 = 16 << 20;
+const MAX_RETIREMENT_SECONDS: u64 = 3600;
 /// The pause after a failed `accept`, which usually means that there are no file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -36,7 +40,15 @@ impl FactsRequest {
     }
 }
 
+/// A request to retire the automatic session secret.
+pub(crate) struct RetirementRequest {
+    /// How long to wait for the members and their clients.
+    pub limit: Duration,
+    pub reply: oneshot::Sender<RetirementVerdict>,
+}
+
 pub(crate) enum SocketRequest {
+    Retirement(RetirementRequest),
     Reload(ReloadRequest),
     Facts(FactsRequest),
 }
@@ -74,6 +86,12 @@ async fn answer(mut stream: UnixStream, requests: mpsc::Sender<SocketRequest>) -
         let (reply, facts) = oneshot::channel();
         requests.send(SocketRequest::Facts(FactsRequest { query, reply })).await.ok()?;
         return stream.write_all(&facts.await.ok()?).await.ok();
+    }
+    if request == RETIREMENT_REQUEST {
+        let limit = Duration::from_secs(stream.read_u64().await.ok()?.min(MAX_RETIREMENT_SECONDS));
+        let (reply, verdict) = oneshot::channel();
+        requests.send(SocketRequest::Retirement(RetirementRequest { limit, reply })).await.ok()?;
+        return stream.write_all(&serde_json::to_vec(&verdict.await.ok()?).ok()?).await.ok();
     }
     let mode = [ReloadMode::Normal, ReloadMode::Forced].into_iter().find(|mode| mode.request() == request)?;
     let (reply, verdict) = oneshot::channel();

@@ -22,6 +22,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::task::{JoinError, JoinHandle};
 use tracing::{error, info, warn};
 
+use super::retirement::Retirement;
 use super::stop::RunningServer;
 use crate::config::Settings;
 use crate::disk_worker::{
@@ -520,7 +521,9 @@ impl Starting {
         );
         tasks.extend(finish_startup(&settings, &state, metrics, audit.as_ref())?);
         let drain_limit = settings.quorum.shutdown_drain;
+        let monitor = Arc::clone(self.reloader.monitor());
         Ok(RunningServer {
+            retirement: Retirement { monitor, inquiries: self.inquiries, audit: audit.clone() },
             state,
             admission: self.admission,
             reloader: self.reloader,

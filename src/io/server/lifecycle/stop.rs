@@ -36,6 +36,7 @@ use crate::net::KillReason;
 use crate::os::clock;
 use crate::server::admission::AdmissionControl;
 use crate::server::lifecycle::reload::Reloader;
+use crate::server::lifecycle::retirement::Retirement;
 use crate::server::runtime::ensemble_status::EnsembleStatus;
 use crate::server::runtime::message::CoreMessage;
 use crate::server::runtime::queue::Queue;
@@ -67,6 +68,7 @@ pub(crate) struct RunningServer {
     /// Reports which connections are busy during a drain.
     pub admission: Arc<AdmissionControl>,
     pub reloader: Reloader,
+    pub retirement: Retirement,
     /// Background tasks, such as accept loops and periodic sweeps. They are aborted at shutdown.
     pub tasks: Vec<JoinHandle<()>>,
     /// The core loop's inbox.

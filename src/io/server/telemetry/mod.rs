@@ -9,6 +9,7 @@
 //! | [`gauges`], [`scrape`] | values that are computed on demand, and the Prometheus endpoint |
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`problems`] | detects the problems that the server reports about itself |
+//! | [`protections`] | the state of the session secret, and the learners that are not members |
 //! | [`refusal_summary`] | names the clients that were recently turned away |
 //! | [`client_notices`] | logs shortened timeouts, and replies that are too large for their clients |
 //! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
@@ -27,6 +28,7 @@ pub(crate) mod load;
 pub(crate) mod monitor;
 pub(crate) mod observer;
 pub(crate) mod problems;
+pub(crate) mod protections;
 mod refusal_summary;
 pub(crate) mod request_metrics;
 pub(crate) mod scrape;

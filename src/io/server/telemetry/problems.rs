@@ -32,6 +32,7 @@ pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
     all.extend(of_data_files(monitor));
     all.extend(of_last_copies(monitor));
     all.extend(of_load(monitor));
+    all.extend(super::protections::problems(monitor.state()));
     all.sort_by_key(|problem| problem.kind);
     all.dedup();
     all

@@ -13,12 +13,15 @@ use std::ops::ControlFlow;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::monitor::ServerMonitor;
+use super::protections;
 use crate::admin::{
     ConfStatus, ConnectionRow, ConnectionSession, ConnectionVisitor, DataWatchCounts, DirSizes,
     ExpiryBuckets, ItemVisitor, ListItem, MonitorStatus, ServerStatus, SessionsStatus, StatusSource, envi,
 };
 use crate::control::headroom::{Headroom, Load};
+use crate::control::learners::IrregularLearner;
 use crate::control::problem::ProblemKind;
+use crate::control::session_secret::SecretReport;
 use crate::metrics::{Gauges, Metrics};
 use crate::net::{Flow, Registry};
 use crate::os::{clock, process};
@@ -208,6 +211,14 @@ impl StatusSource for WordSource<'_> {
     fn secret_fingerprints(&self) -> Option<Vec<u32>> {
         let own = self.monitor.state().shared()?.config().passwords.fingerprints();
         (own != crate::session::SessionPasswords::default().fingerprints()).then_some(own)
+    }
+
+    fn secret_report(&self) -> Option<SecretReport> {
+        protections::secret_report(self.monitor.state())
+    }
+
+    fn irregular_learners(&self) -> Vec<IrregularLearner> {
+        protections::irregular_learners(self.monitor.state())
     }
 
     fn conf(&self) -> ConfStatus {

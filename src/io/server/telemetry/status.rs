@@ -9,7 +9,7 @@ use crate::admin::{ConfStatus, DirSizes, QuorumConf};
 use crate::config::Settings;
 use crate::config::quorum::MemberKind;
 use crate::os::clock;
-use crate::storage::names;
+use crate::storage::{Dirs, names};
 use crate::types::Instant;
 
 /// Information for `conf`, `dirs` and the gauges.
@@ -18,6 +18,7 @@ pub(crate) struct Facts {
     pub snapshots: PathBuf,
     /// Absolute path of the `version-2` directory that holds the transaction logs.
     pub logs: PathBuf,
+    pub dirs: Dirs,
     /// When the server started.
     pub started: Instant,
     /// `jute.maxbuffer`.
@@ -50,6 +51,7 @@ impl Facts {
         Facts {
             snapshots: version(&settings.storage.data_dir),
             logs: version(&settings.storage.data_log_dir),
+            dirs: Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir),
             started: clock::mono(),
             max_buffer: settings.limits.jute_maxbuffer as u64,
             client_port: AtomicI32::new(or_minus_one(client.client_port)),

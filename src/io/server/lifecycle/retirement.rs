@@ -1,0 +1,170 @@
+//! Retires the automatic session secret for `oxkeeper reload --retire-secret`, and verifies the result.
+//!
+//! The members spread the retirement by themselves, but not through a leader that runs ZooKeeper or 0.7.0. Each member
+//! is therefore asked directly. The wait also covers the clients: one that has not reconnected still has its old
+//! password, and would lose its session if the servers were replaced at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep};
+use tracing::info;
+
+use super::reload_socket::RetirementRequest;
+use crate::control::member_report::ReportRequest;
+use crate::control::session_secret::{RetirementState, RetirementVerdict};
+use crate::error::Code;
+use crate::member::MemberInput;
+use crate::net::election::{Inquiries, InquiryError};
+use crate::os::disk::RealDisk;
+use crate::server::runtime::CoreMessage;
+use crate::server::telemetry::audit::Auditor;
+use crate::server::telemetry::monitor::ServerMonitor;
+use crate::server::telemetry::protections::{retirement_state, stage};
+use crate::storage::session_secret;
+use crate::types::session_secret::SecretStage;
+use crate::types::{ServerId, SessionId};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const COMMAND: &str = "oxkeeper reload --retire-secret";
+const STOPPING: &str = "the server is stopping; repeat the command when it runs again";
+
+#[derive(Clone)]
+pub(crate) struct Retirement {
+    pub monitor: Arc<ServerMonitor>,
+    pub inquiries: Arc<Inquiries>,
+    pub audit: Option<Auditor>,
+}
+
+impl Retirement {
+    /// Blocks on file I/O, and leaves the wait for the result to a task.
+    pub(crate) fn start(&self, request: RetirementRequest) {
+        info!("received {COMMAND}");
+        let RetirementRequest { limit, reply } = request;
+        let begun = self.begin();
+        let retirement = self.clone();
+        tokio::spawn(async move {
+            let verdict = match begun {
+                Ok(()) => retirement.verify(Instant::now() + limit).await.ok_or_else(|| STOPPING.to_owned()),
+                Err(why) => Err(why),
+            };
+            let failed = |why| RetirementVerdict { failure: Some(why), ..RetirementVerdict::default() };
+            // The command may have given up waiting.
+            let _ = reply.send(verdict.unwrap_or_else(failed));
+        });
+    }
+
+    fn begin(&self) -> Result<(), String> {
+        let Some(audit) = &self.audit else { return self.retire() };
+        audit
+            .begin_admin(None, None, "reload", COMMAND)
+            .map_err(|why| format!("nothing was changed, because {why}"))?;
+        let result = self.retire();
+        audit.admin(None, None, "reload", if result.is_ok() { Code::Ok } else { Code::SystemError }, COMMAND);
+        result
+    }
+
+    fn retire(&self) -> Result<(), String> {
+        let state = self.monitor.state();
+        let serving = state.running().ok_or(STOPPING)?;
+        let passwords = &serving.shared.config().passwords;
+        match passwords.automatic() {
+            Some(secret) if secret.is_retired() => {}
+            // A member without a secret is told too, so that none is made.
+            _ if serving.ensemble.is_some() => {
+                serving.core.push(CoreMessage::Member(MemberInput::RetireSecret));
+            }
+            Some(secret) => {
+                let retired = secret.advanced_to(SecretStage::Retired);
+                let stored = session_secret::store(&RealDisk::new(), &self.monitor.facts().dirs, retired)
+                    .map_err(|why| format!("nothing was changed: {why}"))?;
+                passwords.set_automatic(*stored.get());
+                info!("the automatic session secret is now retired");
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the server stops in the meantime.
+    async fn verify(&self, deadline: Instant) -> Option<RetirementVerdict> {
+        let mut older = BTreeSet::new();
+        let mut finished_since = None;
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let serving = self.monitor.state().running()?;
+            // The leader's secret may have been on its way when this member was told.
+            if serving.ensemble.is_some() && stage(self.monitor.state(), &serving.shared).needs_retirement() {
+                serving.core.push(CoreMessage::Member(MemberInput::RetireSecret));
+            }
+            let (verdict, longest_timeout) = self.observe(&mut older).await?;
+            let now = Instant::now();
+            finished_since = finished_since.or(Some(now)).filter(|_| verdict.is_success());
+            // After its timeout, a session has either expired or is connected to a member that gives no answer.
+            let is_over =
+                |since: Instant| verdict.sessions_not_reconnected == 0 || now >= since + longest_timeout;
+            if finished_since.is_some_and(is_over) || now >= deadline {
+                return Some(verdict);
+            }
+        }
+    }
+
+    /// Also returns the longest timeout of a protected session.
+    async fn observe(&self, older: &mut BTreeSet<u64>) -> Option<(RetirementVerdict, Duration)> {
+        let mut states = self.ask_members(older).await;
+        let monitor = Arc::clone(&self.monitor);
+        let own = spawn_blocking(move || Some((retirement_state(&monitor)?, protected_timeouts(&monitor)?)));
+        let (own, timeouts) = own.await.ok()??;
+        let status = self.monitor.state().ensemble_status();
+        states.insert(status.map_or(0, |status| status.me.0.cast_unsigned()), Some(own));
+        let progress = status.filter(|status| status.serves()).map(|status| status.secret_progress());
+        let unsettled = progress.unwrap_or_default().unsettled;
+        let mut verdict = RetirementVerdict::default();
+        for (&id, state) in &states {
+            let list = match state {
+                Some(RetirementState { is_finished: false, .. }) => &mut verdict.unfinished,
+                Some(RetirementState { has_secret: true, .. }) => &mut verdict.retired,
+                Some(_) => &mut verdict.without_secret,
+                None if unsettled.contains(&ServerId(id.cast_signed())) => &mut verdict.unfinished,
+                None => &mut verdict.unanswered,
+            };
+            list.push(id);
+        }
+        let finished = states.values().flatten().filter(|state| state.is_finished);
+        let connected = finished.map(|state| state.connected_sessions).fold(0, u64::saturating_add);
+        verdict.sessions_not_reconnected = (timeouts.len() as u64).saturating_sub(connected);
+        Some((verdict, timeouts.into_iter().max().unwrap_or_default()))
+    }
+
+    /// Asks the other members, except the `older` ones, which log an error for each question.
+    async fn ask_members(&self, older: &mut BTreeSet<u64>) -> BTreeMap<u64, Option<RetirementState>> {
+        let mut states = BTreeMap::new();
+        let Some(status) = self.monitor.state().ensemble_status() else { return states };
+        let ensemble = status.ensemble();
+        let mut questions = JoinSet::new();
+        for (&id, member) in ensemble.members.iter().filter(|(id, _)| id.cast_signed() != status.me.0) {
+            states.insert(id, None);
+            if !older.contains(&id) {
+                let inquiries = Arc::clone(&self.inquiries);
+                let member = member.clone();
+                let question = serde_json::to_vec(&ReportRequest::Retirement).expect("it is a constant");
+                questions.spawn(async move { (id, inquiries.ask(&member, &question).await) });
+            }
+        }
+        for (id, answer) in questions.join_all().await {
+            if matches!(answer, Err(InquiryError::Unsupported)) {
+                older.insert(id);
+            }
+            states.insert(id, answer.ok().and_then(|answer| serde_json::from_slice(&answer).ok()));
+        }
+        states
+    }
+}
+
+fn protected_timeouts(monitor: &ServerMonitor) -> Option<Vec<Duration>> {
+    let store = monitor.state().shared()?.store();
+    let protected = store.sessions.iter().filter(|(id, _)| SessionId(**id).is_protected());
+    Some(protected.map(|(_, ms)| Duration::from_millis(ms.unsigned_abs().into())).collect())
+}
