@@ -48,7 +48,7 @@ pub(super) const LAST_BACKUP: &str = "last-backup";
 pub(super) const MEMBER: &str = "member";
 pub const CONFIGURATION: &str = "configuration";
 pub const NEXT_CONFIGURATION: &str = "configuration.next";
-pub(super) const SESSION_SECRET: &str = "session-secret";
+pub const SESSION_SECRET: &str = "session-secret";
 pub const SESSIONS: &str = "sessions";
 pub const SESSION_ENDS: &str = "session-ends";
 /// The files that describe the history and are meaningless without it.

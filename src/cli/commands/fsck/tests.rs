@@ -95,7 +95,7 @@ fn repair_removes_a_damaged_snapshot_that_does_not_block_the_start() {
 }
 
 #[test]
-fn the_backup_of_a_separate_log_directory_keeps_the_marks_next_to_the_logs() {
+fn the_backup_of_a_separate_log_directory_keeps_the_marks_next_to_the_logs_and_omits_the_secret() {
     let disk = MemDisk::new();
     let dirs = Dirs::new(Path::new("/data"), Path::new("/logs"));
     let mut rules = StorageRules::default();
@@ -103,7 +103,9 @@ fn the_backup_of_a_separate_log_directory_keeps_the_marks_next_to_the_logs() {
     let mut storage = recover(&disk, &dirs, &rules, &mut FsckLoader::new()).unwrap().storage;
     storage.append(&[create(1)]).unwrap();
     storage.sync_marks().unwrap();
+    let _stored = disk.replace(Path::new("/logs/oxkeeper/session-secret"), b"held").unwrap();
     assert!(discard::repair(&disk, &dirs, Path::new("/backup"), &[], &mut Vec::new()).unwrap());
+    assert!(!disk.exists(Path::new("/backup/log/oxkeeper/session-secret")).unwrap());
     for copy in ["/backup/version-2/snapshot.0", "/backup/log/version-2/log.1", "/backup/log/oxkeeper"] {
         assert!(disk.exists(Path::new(copy)).unwrap(), "{copy}");
     }

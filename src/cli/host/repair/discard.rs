@@ -181,8 +181,8 @@ fn copy_all<D: Disk>(disk: &D, dirs: &Dirs, backup: &Path, out: &mut dyn Write) 
 fn copy_folder<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<()> {
     as_invoking_user(|| disk.create_dir_all(to)).map_err(|e| StorageError::io("cannot create", to, &e))?;
     for file in names::file_names(disk, from)? {
-        // The lock file and the file that reserves disk space hold no data.
-        if file != names::LOCK && file != names::RESERVE {
+        // The lock file and the file that reserves disk space hold no data, and no backup may have the secret.
+        if ![names::LOCK, names::RESERVE, names::SESSION_SECRET].contains(&file.as_str()) {
             copy(disk, &from.join(&file), &to.join(&file))?;
         }
     }
