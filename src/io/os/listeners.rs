@@ -1,11 +1,12 @@
-//! Finds the listening sockets, and diagnoses why a port is already in use. Either another process is listening on it, or the kernel has
+//! Finds the listening and the connected sockets, and diagnoses why a port is already in use. Either another process is listening on it, or the kernel has
 //! assigned it to an outgoing connection.
 //!
 //! The diagnosis uses the kernel's TCP socket tables in `/proc`. If they cannot be read, it assumes the more
 //! common case of a listener.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::net::{IpAddr, SocketAddr};
 
 /// Returns advice for the operator when `port` is already in use. `change` names the setting that specifies
 /// the port.
@@ -25,6 +26,35 @@ pub(crate) fn port_in_use_remedy(port: u16, change: &str) -> String {
 /// Returns the port of each listening socket in this network namespace, by the socket's inode.
 pub fn by_inode() -> BTreeMap<u64, u16> {
     socket_tables().iter().flat_map(|table| listeners_in(table)).collect()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TcpConnection {
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+}
+
+/// Returns the established connections in this network namespace.
+pub fn established() -> BTreeSet<TcpConnection> {
+    const ESTABLISHED: &str = "01";
+    let parse = |line: &str| {
+        let mut columns = line.split_whitespace().skip(1);
+        let local = parse_address(columns.next()?)?;
+        let remote = parse_address(columns.next()?)?;
+        (columns.next()? == ESTABLISHED).then_some(TcpConnection { local, remote })
+    };
+    socket_tables().iter().flat_map(|table| table.lines().filter_map(parse)).collect()
+}
+
+/// The kernel prints an address as words of 32 bits, each in the machine's byte order.
+fn parse_address(text: &str) -> Option<SocketAddr> {
+    let (words, port) = text.split_once(':')?;
+    let word = |at: usize| u32::from_str_radix(words.get(at..at + 8)?, 16).ok().map(u32::to_ne_bytes);
+    let bytes = (0..words.len()).step_by(8).map(word).collect::<Option<Vec<_>>>()?.concat();
+    let address = <[u8; 4]>::try_from(&bytes[..])
+        .map(IpAddr::from)
+        .or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
+    Some(SocketAddr::new(address.ok()?.to_canonical(), u16::from_str_radix(port, 16).ok()?))
 }
 
 fn socket_tables() -> Vec<String> {

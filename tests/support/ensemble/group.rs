@@ -202,6 +202,17 @@ impl Group {
         Ok(())
     }
 
+    /// Runs the command with which every way back to ZooKeeper or 0.7.0 begins, on the first member.
+    ///
+    /// # Errors
+    /// Fails if the command does.
+    pub fn retire_secret(&self) -> Result<(), String> {
+        let pid = self.members[0].pid().ok_or("the first member is not running")?.to_string();
+        let command = crate::ox::command(&["reload", "--retire-secret", "--pid", &pid]);
+        let (status, output) = crate::process::run(command, None, SETTLE)?;
+        if status.success() { Ok(()) } else { Err(format!("{output}\n{}", self.logs())) }
+    }
+
     /// Starts a member and waits until it is serving.
     ///
     /// # Errors

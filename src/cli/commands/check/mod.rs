@@ -109,6 +109,10 @@ pub(crate) struct CheckArgs {
     /// that is connected to this host's server
     #[arg(long, value_name = "DIR", conflicts_with_all = ["against", "server", "directories", "rolling_to", "ids_after"])]
     changes_to: Option<PathBuf>,
+    /// Only test whether this release would refuse a learner that is connected to this host's ZooKeeper or release
+    /// 0.7.0; exit with status 1 if so
+    #[arg(long, conflicts_with_all = ["against", "server", "json", "directories", "rolling_to", "ids_after", "changes_to"])]
+    learners: bool,
     /// With --changes-to, the server's process id [default: the server that was started with the configuration]
     #[arg(long, value_name = "PID", requires = "changes_to", value_parser = clap::value_parser!(i32).range(0..))]
     pid: Option<i32>,
@@ -124,6 +128,9 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
     }
     if let Some(root) = &args.changes_to {
         return changes::run(&args.service.request(&args.config), root, args.pid, args.json);
+    }
+    if args.learners {
+        return print_learners(&args.service.assess(&args.config).loaded);
     }
     if args.directories {
         output::warn_if_redundant(
@@ -197,14 +204,26 @@ pub(crate) fn warn_about_names(loaded: &mut LoadedConfig) {
     protection::check(loaded);
 }
 
+fn print_learners(loaded: &LoadedConfig) -> ExitStatus {
+    let Some(settings) = loaded.settings.as_ref().or(loaded.rejected_settings.as_deref()) else {
+        return print_errors(loaded);
+    };
+    let report = readiness::assess_learners(settings);
+    report.actions.iter().for_each(|action| println!("{}; {}", action.problem, action.remedy));
+    report.unchecked.iter().for_each(|what| println!("not checked: {what}"));
+    ExitStatus::success_if(report.ready)
+}
+
+fn print_errors(loaded: &LoadedConfig) -> ExitStatus {
+    let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
+    let _ = output::stderr().write_all(errors.as_bytes());
+    ExitStatus::Usage
+}
+
 /// Prints `dataDir` and `dataLogDir` as the server would resolve them. If they cannot be determined, prints
 /// the configuration errors instead.
 fn print_directories(loaded: &LoadedConfig) -> ExitStatus {
-    let Some((data, logs)) = &loaded.directories else {
-        let errors: String = loaded.findings.errors().map(|error| format!("{error}\n")).collect();
-        let _ = output::stderr().write_all(errors.as_bytes());
-        return ExitStatus::Usage;
-    };
+    let Some((data, logs)) = &loaded.directories else { return print_errors(loaded) };
     // The wrappers use these paths, which may be in the character set of a Chinese locale.
     let lines = [data.as_os_str().as_bytes(), b"\n", logs.as_os_str().as_bytes(), b"\n"].concat();
     let written = output::Destination::of_stdout().stdout().write_all(&lines);

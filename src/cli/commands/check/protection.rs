@@ -19,15 +19,6 @@ const ENFORCE: &str = "review the output of oxkeeper acl report, and then enforc
 
 pub(super) fn check(loaded: &mut LoadedConfig) {
     let Some(settings) = &loaded.settings.clone() else { return };
-    let is_enforced = settings.access.policies.iter().any(|policy| policy.mode == PolicyMode::Enforce);
-    if is_enforced && settings.auth.session_secret_file.is_none() {
-        loaded.findings.warn(
-            &ConfigLocation::whole("configuration"),
-            "sessionSecret.file",
-            "policies cover sessions and their ephemeral znodes only together with a session secret",
-            "once all members run this release, introduce one as security.md describes",
-        );
-    }
     if crate::server::lifecycle::session_secrets::has_doubtful_line(settings) {
         let what =
             "a line of the file is neither hexadecimal nor Base64, and all of it is taken as one secret";
@@ -241,17 +232,6 @@ mod tests {
         ] {
             let found = findings(lines);
             assert!(found.contains(expected) && !found.contains("hunter2"), "{lines}: {found}");
-        }
-    }
-
-    #[test]
-    fn enforced_policies_need_a_session_secret() {
-        for (line, expected) in
-            [("", true), ("sessionSecret.file=/s", false), ("policy.a.mode=report", false)]
-        {
-            let warns =
-                checked(line).findings.iter().any(|found| found.to_string().contains("cover sessions"));
-            assert_eq!(warns, expected, "{line}");
         }
     }
 

@@ -53,7 +53,7 @@ pub(crate) struct SetupArgs {
     /// Reserve /zookeeper and the components' znodes for their owners [default in a new directory: enforce]
     #[arg(long, value_name = "MODE", value_enum)]
     policies: Option<GeneratedPolicies>,
-    /// Derive session passwords from a generated secret [default in a new directory: true]
+    /// Derive session passwords from a generated secret instead of the automatic one [default in a new directory: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     session_secret: Option<bool>,
     /// Replace the session secret; install the files on all members after each step

@@ -95,7 +95,7 @@ pub(crate) enum SetupError {
     StepOutOfOrder(&'static str),
     #[error("the next step of the rotation is --rotate-secret {0}")]
     SecretStepOutOfOrder(&'static str),
-    #[error("this ensemble has no session secret; create one with --session-secret")]
+    #[error("this directory has no session secret; create one with --session-secret")]
     NoSecret,
     #[error(
         "{} lists several secrets, and it is unknown which one is new; complete this rotation by hand, as \

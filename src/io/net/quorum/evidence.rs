@@ -131,7 +131,7 @@ fn compare(line: &ConfiguredMember, from: IpAddr) -> Source {
 }
 
 /// Members that share this machine connect from whichever of its addresses the kernel chooses.
-fn is_same_host(one: IpAddr, other: IpAddr) -> bool {
+pub fn is_same_host(one: IpAddr, other: IpAddr) -> bool {
     one == other || (is_local(one) && is_local(other))
 }
 

@@ -68,6 +68,7 @@ use bandwidth::Bandwidth;
 pub use config::LinksConfig;
 pub(crate) use error::LinkError;
 pub use error::StreamError;
+pub use evidence::is_same_host;
 pub(crate) use gate::Gate;
 use outbox::{LinkOutbox, QueueMeter};
 pub(crate) use types::{Chunks, InboxPermit, LinkEvents};

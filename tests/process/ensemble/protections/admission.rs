@@ -10,20 +10,20 @@ use crate::support::wait::eventually;
 use crate::support::{Kind, java};
 
 /// Writes the zoo.cfg of member `id` with the first `listed` members in it.
-fn configure(group: &Group, id: u64, listed: usize) -> Outcome {
+pub(super) fn configure(group: &Group, id: u64, listed: usize) -> Outcome {
     let member = group.members.iter().find(|member| member.id == id).expect("a member");
     member.write_config(&group.site, &group.server_lines()[..listed], &group.lines)?;
     Ok(())
 }
 
-fn launch(group: &mut Group, id: u64, listed: usize) -> Outcome {
+pub(super) fn launch(group: &mut Group, id: u64, listed: usize) -> Outcome {
     configure(group, id, listed)?;
     let member = group.members.iter_mut().find(|member| member.id == id).expect("a member");
     Ok(member.launch(&group.site, &member.config())?)
 }
 
 /// Starts the first `listed` members, which know of no others, and returns the leader.
-fn found(group: &mut Group, listed: usize) -> Outcome<u64> {
+pub(super) fn found(group: &mut Group, listed: usize) -> Outcome<u64> {
     (1..).take(listed).try_for_each(|id| launch(group, id, listed))?;
     group.wait_all()?;
     Ok(group.leader(SETTLE)?)

@@ -1,6 +1,7 @@
 //! Tests the protections that an ensemble has without any setting, so its members use neither SASL nor TLS.
 
 mod admission;
+mod commands;
 mod latches;
 mod secret;
 

@@ -18,6 +18,7 @@ mod data;
 mod exposure;
 mod kerberos;
 mod launcher;
+mod learners;
 mod live_tree;
 mod process;
 mod release;
@@ -35,6 +36,13 @@ use release::Release;
 /// Returns whether a ZooKeeper process has this member's client port. Unlike a request, this works for a TLS port.
 pub(super) fn is_zookeeper_running(settings: &Settings) -> bool {
     JavaProcess::find(settings).is_some_and(|process| process.config_file().is_some())
+}
+
+/// Assesses only the learners of an ensemble that runs ZooKeeper or 0.7.0, without sending a request.
+pub(super) fn assess_learners(settings: &Settings) -> Readiness {
+    let mut report = Readiness::default();
+    learners::check(settings, &[], &mut report);
+    report
 }
 
 /// Assesses the migration of this member. `settings` are those of `loaded`, from before the checks of this machine.
@@ -80,6 +88,7 @@ pub(super) fn assess(
             report.skip("the clients' TLS versions and certificates; see ciphers.md");
         }
     }
+    learners::check(settings, servers, &mut report);
     if let Some(problem) = memory::shortage(settings, service.memory, tree_bytes, servers) {
         // Without the data, the size is only an estimate.
         let urgency = if tree_bytes.is_some() { Urgency::Required } else { Urgency::Advised };
