@@ -108,6 +108,8 @@ oxkeeper() {
         'status --json '* | 'status --ensemble '*) ensemble_status ;;
         'status --safe-to-stop '*) two_others_serve ;;
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
+        'reload --retire-secret --pid 1') [ ! -e "$ROOT/cannot-retire" ] && event retire ;;
+        check\ *\ --learners) [ ! -e "$ROOT/behind-nat" ] || { echo quorum.learnerAddresses=192.0.2.1 && false; } ;;
         check\ *\ --ids-after\ *) ;;
         check\ *\ --changes-to\ *) compare_configs "$2" "$4$2" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
@@ -163,6 +165,13 @@ dpkg-query() { echo "install ok installed $(< "$ROOT/version")"; }
 apt-get() { cp "${!#}" "$ROOT/version" && sync; }
 
 dpkg-deb() {
+    if [ "$1" = --fsys-tarfile ]; then
+        mkdir -p "$ROOT/run/package/usr/bin"
+        # shellcheck disable=SC2016 # the program expands its own arguments
+        printf '%s\n' '#!/bin/bash' 'oxkeeper "$@"' > "$ROOT/run/package/usr/bin/oxkeeper"
+        tar -cC "$ROOT/run/package" ./usr/bin/oxkeeper
+        return
+    fi
     case ${!#} in
         Package) echo oxkeeper ;;
         Version) cat "$2" ;;

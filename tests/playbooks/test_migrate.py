@@ -20,7 +20,7 @@ class Migration(Lab):
         self.assertEqual(self.running(), ["oxkeeper"] * 3)
         self.interrupt("change zk2", "migrate", to="zookeeper")
         self.play("migrate", to="zookeeper")
-        self.assertEqual(self.events(), "stop zk1, start zk1, stop zk3, start zk3, stop zk2, start zk2")
+        self.assertEqual(self.events(), "retire zk1, stop zk1, start zk1, stop zk3, start zk3, retire zk2, stop zk2, start zk2")
         self.assertEqual(self.running(), ["zookeeper"] * 3)
 
     def test_the_way_back_moves_the_files_of_an_interrupted_synchronization_aside(self):
@@ -28,7 +28,7 @@ class Migration(Lab):
         self.events()
         self.zk3.write("unsynchronized")
         self.play("migrate", to="zookeeper")
-        self.assertEqual(self.events(), "stop zk1, start zk1, stop zk3, move zk3, start zk3, stop zk2, start zk2")
+        self.assertEqual(self.events(), "retire zk1, stop zk1, start zk1, stop zk3, move zk3, start zk3, stop zk2, start zk2")
 
     def test_such_files_stay_if_the_others_do_not_serve(self):
         self.play("migrate")
@@ -47,6 +47,7 @@ class Migration(Lab):
         self.zk1.write("fails-once")
         self.refuses("was put back", "migrate")
         self.assertEqual(self.running(), ["zookeeper"] * 3)
+        self.assertNotIn("retire", self.events())
 
     def test_the_plan_names_hosts_that_setup_cannot_manage(self):
         for host in self.hosts.values():

@@ -53,6 +53,32 @@ class Releases(Lab):
             self.assertEqual(self.each("version"), [version] * 3)
         self.assertIn("downgrade: replace 1.0.0-1 with 0.7.0-1", self.said)
 
+    def test_a_downgrade_begins_with_the_retirement_of_the_secret(self):
+        for host in self.hosts.values():
+            host.write("version", "0.8.0-1")
+        package = self.package("0.7.0-1")
+        self.shows_plan("first retire the automatic session secret", "upgrade", package=package)
+        self.zk3.remove("active/oxkeeper")
+        self.zk1.write("cannot-retire")
+        self.refuses("no server was replaced", "upgrade", package=package)
+        self.assertEqual(self.each("version"), ["0.8.0-1"] * 3)
+        self.zk1.remove("cannot-retire")
+        self.play("upgrade", package=package)
+        self.assertEqual(self.events(), "retire zk1, restart zk3, restart zk1, restart zk2")
+
+    def test_an_upgrade_finds_refused_learners_first_and_its_rollback_retires_nothing(self):
+        for host in self.hosts.values():
+            host.write("version", "0.7.0-1")
+            self.run_release(host, "0.7.0")
+        package = self.package("0.8.0-1")
+        self.zk2.write("behind-nat")
+        self.refuses("quorum.learnerAddresses=192.0.2.1", "upgrade", package=package)
+        self.assertEqual((self.each("version"), self.events()), (["0.7.0-1"] * 3, ""))
+        self.zk2.remove("behind-nat")
+        self.zk1.write("fails-once")
+        self.refuses("was put back", "upgrade", package=package)
+        self.assertEqual(self.events(), "restart zk1")
+
     def test_zookeeper_and_a_host_without_the_package_are_accepted(self):
         self.use_zookeeper()
         self.zk3.write("version", "")

@@ -78,6 +78,7 @@ fn migrate(java: Kind) -> Result<String, String> {
     let mut held = ClientState::new(&group.addresses().join(","), java != Kind::Java3414)?;
     let mut moments = Vec::new();
     replace(&mut group, Kind::Oxkeeper, &mut held, &mut moments)?;
+    group.retire_secret()?;
     replace(&mut group, java, &mut held, &mut moments)?;
     held.end()?;
     let turns = locks.map(Locks::stop).transpose()?;

@@ -60,6 +60,9 @@ fn an_ensemble_is_upgraded_and_downgraded_one_member_at_a_time_under_load() {
     // The manual says to restart the leader last. The third pass restarts it first, as an operator might do
     // anyway.
     for (binary, leader_last) in [(None, true), (Some(previous.as_path()), true), (None, false)] {
+        if binary.is_some() {
+            loaded.group.retire_secret().unwrap_or_else(|why| panic!("{why}"));
+        }
         let ids = loaded.group.ids();
         restart_in_turn(&mut loaded, ids, binary, leader_last);
     }
@@ -81,6 +84,9 @@ fn two_sites_are_upgraded_and_downgraded_one_member_at_a_time_under_load() {
     // The standby site changes first in both directions, so each release is active while the other stands by.
     // The sites then switch roles, which shows that the standby can still take over.
     for (generation, binary) in [None, Some(previous.as_path())].into_iter().enumerate() {
+        if binary.is_some() {
+            loaded.group.retire_secret().unwrap_or_else(|why| panic!("{why}"));
+        }
         let standby = site_members(generation + 1);
         for site in [standby.clone(), site_members(generation)] {
             restart_in_turn(&mut loaded, site.collect(), binary, true);

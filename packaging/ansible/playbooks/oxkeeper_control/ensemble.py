@@ -71,6 +71,8 @@ class Ensemble:
         self._claimed: list[str] = []
         # The members of the latest plan that serve with an outdated keytab or certificate.
         self._renewing: list[str] = []
+        # Whether the latest plan takes a member back to ZooKeeper or 0.7.0.
+        self._goes_back = False
         # The principals whose keys the KDC has rejected. Members may share one, and further attempts could lock it.
         self._rejected: list[str] = []
         # The warnings for the end of the run, each with its hosts.
@@ -208,6 +210,9 @@ class Ensemble:
         self._renewing = [reply.host for reply in replies if reply.has("renews") and reply.host in chosen]
         order = [reply.host for reply in replies if reply.get("need") != "nothing"]
         self.postponed = [host for host in order if host not in chosen]
+        self._goes_back = any(reply.has("goes_back") for reply in replies if reply.host in order and reply.host in chosen)
+        if self._goes_back:
+            self.site.say("plan: first retire the automatic session secret for good, if there is one")
         return [host for host in order if host in chosen]
 
     def _plan_member(self, host: str, inputs: dict[str, object] | None) -> MemberPlan:
@@ -224,6 +229,14 @@ class Ensemble:
     def change(self, order: list[str], inputs: dict[str, object] | None = None) -> None:
         if self.site.is_dry_run:
             return
+        if self._goes_back:
+            self._retire_secret(order)
         self.call_each("renew", self._renewing, inputs)
         for host in order:
             self.call_each("change", [host], inputs)
+
+    def _retire_secret(self, order: list[str]) -> None:
+        """One running member is enough. If it has no secret, it prevents one until its restart, so the earliest is asked."""
+        for host in dict.fromkeys(order + self.members):
+            if self.call_each("retire_secret", [host])[0].has("retired"):
+                return

@@ -125,6 +125,7 @@ fn migrate(hosts: &mut Hosts, release: Kind) -> Result<String, String> {
     let mut users = Users::start(hosts, release)?;
     users.verify(hosts).map_err(|why| format!("before the migration: {why}"))?;
     replace_all(hosts, &mut users, Kind::Oxkeeper)?;
+    hosts.group.retire_secret()?;
     replace_all(hosts, &mut users, release)?;
     let figures = users.finish(hosts)?;
     hosts.stop_and_fsck()?;

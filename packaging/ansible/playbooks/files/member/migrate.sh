@@ -59,7 +59,7 @@ refuse_way_back() {
     [ -e "$SAVED/launch" ] || has_zookeeper_unit ||
         fail "This host has no ZooKeeper to go back to. Install one with a unit, and name that with -e oxkeeper_zookeeper_unit=UNIT."
     ! grep -qE '^[[:space:]]*(sessionSecret\.file|policy\.|access\.)' "$CONFIG" ||
-        fail "ZooKeeper has no session secret, policies or deny lists. First remove them from $CONFIG, as migration.md describes."
+        fail "ZooKeeper has no sessionSecret.file, policies or deny lists. First remove them from $CONFIG, as migration.md describes."
     ! grep -q '^[^#]*/etc/oxkeeper-keys/' "$CONFIG" || $FORCE ||
         fail "ZooKeeper needs other settings for Kerberos and TLS. First undo the stages of securing.md."
     found=$(active_units oxkeeper RequiredBy BoundBy ConsistsOf | paste -sd' ' -)
@@ -122,6 +122,7 @@ plan() {
     if [ "$MIGRATE_TO" = zookeeper ]; then
         [ -d "$PENDING" ] || refuse_way_back_to_3_4
         advise_on_boot
+        reply goes_back true
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi

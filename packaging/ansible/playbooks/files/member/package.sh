@@ -18,6 +18,13 @@ installed_version() {
     esac
 }
 
+extract_program() {
+    case $PACKAGE in
+        *.deb) dpkg-deb --fsys-tarfile "$PACKAGE" | tar -xO ./usr/bin/oxkeeper ;;
+        *) rpm2cpio "$PACKAGE" | cpio --quiet -i --to-stdout '*usr/bin/oxkeeper' ;;
+    esac
+}
+
 require_package() {
     [ -n "$PACKAGE" ] || fail "Oxkeeper is not installed on $HOST. Install it, or add -e oxkeeper_package=FILE."
     package_version > /dev/null || fail "oxkeeper_package is not a package of Oxkeeper that $HOST can install."

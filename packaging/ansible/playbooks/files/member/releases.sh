@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# releases.sh: refuses the releases before 0.7.0, which can neither be managed by these scripts nor share an ensemble with this one.
+# releases.sh: refuses the releases before 0.7.0, which can neither be managed by these scripts nor share an ensemble with this one,
+# and prepares the way back to 0.7.0 or ZooKeeper.
 
 # refuse_old_release SUBJECT VERSION: accepts a version that is not known, so that a broken package can be replaced.
 refuse_old_release() {
@@ -20,4 +21,20 @@ running_release() {
 refuse_old_member() {
     ! systemctl is-active --quiet oxkeeper || refuse_old_release "The running server" "$(running_release)"
     refuse_old_release "The installed package" "$(release_of oxkeeper)"
+}
+
+runs_0_7() { [[ $(running_release) = 0.7.* ]]; }
+
+# retire_secret: the first step of every way back to ZooKeeper or 0.7.0. It acts on the whole ensemble.
+retire_secret() {
+    local pid program=oxkeeper
+    systemctl is-active --quiet oxkeeper && ! runs_0_7 || return 0
+    pid=$(unit_property oxkeeper MainPID)
+    # The package may have been downgraded by hand. As in running_release, root runs only a file of its own.
+    if [[ $(release_of oxkeeper) = 0.7.* ]] && exec 3< "/proc/$pid/exe" && [ -O /dev/fd/3 ]; then program=/dev/fd/3; fi
+    waiting_for "the members to retire the session secret, and their clients to reconnect"
+    reply changed true
+    "$program" reload --retire-secret --pid "$pid" >&2 || $FORCE ||
+        fail "Clients could lose their sessions, so no server was replaced. To go back anyway, add -e oxkeeper_force=true."
+    reply retired true
 }

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # main.sh sets $folder
 # upgrade.sh: installs PACKAGE and restarts this member, or only restarts it.
 
 CONFIG=${CONFIG:-$(unit_config)}
@@ -31,9 +31,34 @@ describe_replacement() {
     echo "$verb $old with $new, and restart"
 }
 
+# Runs the check with the program in PACKAGE, because 0.7.0 does not have it. /run is often mounted with noexec.
+check_learners_with_package() (
+    local program
+    program=$(mktemp "$STATE.XXXXXX") || return 2
+    trap 'rm -f "$program"' EXIT
+    extract_program > "$program" && chmod 700 "$program" && [ -s "$program" ] || return 2
+    "$program" check "$CONFIG" --learners
+)
+
+# Releases after 0.7.0 serve only the learners that they can recognize.
+refuse_unknown_learners() {
+    if [ "$need" = install ]; then check_learners_with_package; else oxkeeper check "$CONFIG" --learners; fi > "$folder/learners" 2>&1
+    case $? in
+        0) grep -a '^not checked: ' "$folder/learners" | reply_list closing_warning ;;
+        1) $FORCE || fail "$(cat "$folder/learners")" "No member was changed. To upgrade anyway, add -e oxkeeper_force=true." ;;
+        *) warn_at_end "not checked: whether the new release admits all learners; run oxkeeper check --learners from its package" ;;
+    esac
+}
+
 plan() {
-    local need
+    local need next
     find_need
+    if [ "$need" = install ]; then next=$(package_version); else next=$(release_of oxkeeper); fi
+    if [[ $next = 0.7.* ]]; then
+        { [[ $(release_of oxkeeper) = 0.7.* ]] && { ! is_running || runs_0_7; }; } || reply goes_back true
+    elif [ "$need" != nothing ] && runs_0_7; then
+        refuse_unknown_learners
+    fi
     if [ "$need" = install ]; then
         [[ $PACKAGE = *.deb ]] || has tar || fail "Install tar, which saves the previous package in case the new one fails."
         reply_plan install "$(describe_replacement)"
