@@ -6,7 +6,7 @@
 use super::id::password;
 use crate::config::Secret;
 use crate::limits::PASSWORD_LENGTH;
-use crate::types::session_secret::{AutomaticSecret, SecretStage};
+use crate::types::session_secret::{AutomaticSecret, SecretKey, SecretStage};
 use crate::types::{SessionId, mutant};
 use parking_lot::RwLock;
 use sha3::{Digest as _, Sha3_256};
@@ -48,8 +48,8 @@ impl Derivation {
     }
 }
 
-fn automatic_password(secret: &AutomaticSecret, id: SessionId) -> [u8; PASSWORD_LENGTH] {
-    let hash = secret.key.derive("password", id.0);
+fn automatic_password(key: SecretKey, id: SessionId) -> [u8; PASSWORD_LENGTH] {
+    let hash = key.derive("password", id.0);
     std::array::from_fn(|at| hash[at])
 }
 
@@ -193,10 +193,10 @@ impl SessionPasswords {
         let first = &secrets.derivations()[0];
         let automatic = self.protecting(id).filter(|_| *first == Derivation::ZooKeeper);
         let origin = PasswordOrigin { fingerprint: first.fingerprint(), is_automatic: automatic.is_some() };
-        (automatic.map_or_else(|| first.password(id), |secret| automatic_password(&secret, id)), origin)
+        (automatic.map_or_else(|| first.password(id), |secret| automatic_password(secret.key, id)), origin)
     }
 
-    pub(crate) fn check(&self, id: SessionId, presented: &[u8]) -> PasswordCheck {
+    pub(crate) fn check(&self, id: SessionId, presented: &[u8], is_member: bool) -> PasswordCheck {
         let is = |password: [u8; PASSWORD_LENGTH]| bool::from(presented.ct_eq(&password));
         let secrets = self.secrets.read();
         let needs_secret = id.is_protected() && secrets.has_default();
@@ -209,7 +209,11 @@ impl SessionPasswords {
             _ if !needs_secret => PasswordCheck::Wrong,
             None if mutant::on("member-without-secret-expires") => PasswordCheck::Wrong,
             None => PasswordCheck::Undecided,
-            Some(secret) if is(automatic_password(&secret, id)) => PasswordCheck::Right,
+            Some(secret) if secret.keys().any(|key| is(automatic_password(key, id))) => PasswordCheck::Right,
+            // A secret comes into use only when all members have reported their keys.
+            Some(secret) if is_member && secret.stage == SecretStage::Held && !is(password(id)) => {
+                PasswordCheck::Undecided
+            }
             Some(_) if !is(password(id)) => PasswordCheck::Wrong,
             Some(secret) if secret.is_retired() || mutant::on("computed-password-accepted") => {
                 PasswordCheck::Right
@@ -247,10 +251,10 @@ mod tests {
         let id = SessionId(7);
         let (issued, _) = passwords.issue(id);
         assert_eq!(u128::from_be_bytes(issued), 0xbbc55d983483f3d7c005ba732e2f84bb);
-        assert_eq!(passwords.check(id, &issued), PasswordCheck::Right);
-        assert_eq!(passwords.check(SessionId(8), &issued), PasswordCheck::Wrong);
+        assert_eq!(passwords.check(id, &issued, false), PasswordCheck::Right);
+        assert_eq!(passwords.check(SessionId(8), &issued, false), PasswordCheck::Wrong);
         for wrong in [&issued[..15], &issued[..0], &password(id)[..]] {
-            assert_eq!(passwords.check(id, wrong), PasswordCheck::Wrong);
+            assert_eq!(passwords.check(id, wrong, false), PasswordCheck::Wrong);
         }
         assert!(!format!("{passwords:?}").contains(SECRET));
         assert_eq!(SessionPasswords::default().issue(id).0, password(id));
@@ -260,19 +264,20 @@ mod tests {
     fn the_id_decides_whether_the_automatic_secret_applies() {
         use PasswordCheck::{Right, Undecided, Wrong};
         mutant::assert_detects(&["member-without-secret-expires", "computed-password-accepted"], || {
-            let secret = AutomaticSecret::held(crate::types::session_secret::SecretKey([3; 32]));
+            let secret = AutomaticSecret::held(SecretKey([3; 32]));
             let old = SessionId(7);
             let id = old.protected();
-            let issued = automatic_password(&secret, id);
+            let issued = automatic_password(secret.key, id);
             let passwords = SessionPasswords::default();
-            let checks = || [issued, password(id), [0; 16]].map(|presented| passwords.check(id, &presented));
+            let checks =
+                || [issued, password(id), [0; 16]].map(|presented| passwords.check(id, &presented, false));
             assert_eq!(checks(), [Undecided; 3]);
 
             passwords.set_automatic(secret);
             assert!(passwords.protects_new_sessions(false) && !passwords.protects_new_sessions(true));
             assert_eq!((passwords.issue(id).0, checks()), (issued, [Right, Undecided, Wrong]));
             assert_eq!(
-                (passwords.issue(old).0, passwords.check(old, &password(old))),
+                (passwords.issue(old).0, passwords.check(old, &password(old), false)),
                 (password(old), Right)
             );
             assert!(passwords.is_secret(id) && !passwords.is_secret(old));
@@ -280,7 +285,7 @@ mod tests {
             passwords.replace(SessionSecrets::parse(&format!("{SECRET}\nzookeeper")).unwrap());
             assert!(!passwords.protects_new_sessions(false) && passwords.issue(id).0 != issued);
             assert_eq!(
-                (checks(), passwords.check(id, &passwords.issue(id).0)),
+                (checks(), passwords.check(id, &passwords.issue(id).0, false)),
                 ([Right, Undecided, Wrong], Right)
             );
 

@@ -1,10 +1,14 @@
 //! The session secret that a server or an ensemble makes for itself.
 
 use sha3::{Digest as _, Sha3_256};
+use std::collections::BTreeSet;
 use std::fmt;
 
+/// Enough for seven members that each have a key of their own.
+const OTHER_KEYS: usize = 6;
+
 /// Random bytes from the operating system, or bytes that were derived from such.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SecretKey(pub [u8; 32]);
 
 impl SecretKey {
@@ -48,11 +52,27 @@ impl SecretStage {
 pub struct AutomaticSecret {
     pub key: SecretKey,
     pub stage: SecretStage,
+    /// The keys that members had before they met, in ascending order. They issue no passwords, but are accepted,
+    /// because data files are copied without their key, and so nothing shows which key a session has come from.
+    others: [Option<SecretKey>; OTHER_KEYS],
 }
 
 impl AutomaticSecret {
     pub fn held(key: SecretKey) -> AutomaticSecret {
-        AutomaticSecret { key, stage: SecretStage::Held }
+        AutomaticSecret { key, stage: SecretStage::Held, others: [None; OTHER_KEYS] }
+    }
+
+    /// Returns all accepted keys, beginning with the one that issues passwords.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = SecretKey> + '_ {
+        std::iter::once(self.key).chain(self.others.iter().flatten().copied())
+    }
+
+    /// Returns the secret with `keys` among its accepted keys.
+    #[must_use]
+    pub(crate) fn accepting(self, keys: impl Iterator<Item = SecretKey>) -> AutomaticSecret {
+        let mut others: BTreeSet<SecretKey> =
+            self.keys().chain(keys).filter(|key| *key != self.key).collect();
+        AutomaticSecret { others: std::array::from_fn(|_| others.pop_first()), ..self }
     }
 
     /// Returns the secret in `stage`, unless it is retired.
@@ -65,9 +85,10 @@ impl AutomaticSecret {
         self.stage == SecretStage::Retired
     }
 
-    /// Returns the form for the file and for other members: the stage and the key on one line.
+    /// Returns the form for the file and for other members: the stage and the keys on one line.
     pub(crate) fn encode(&self) -> String {
-        format!("{} {}\n", self.stage.name(), hex::encode(self.key.0))
+        let keys: Vec<String> = self.keys().map(|key| hex::encode(key.0)).collect();
+        format!("{} {}\n", self.stage.name(), keys.join(" "))
     }
 
     /// Ignores further words, so that a later release can add some.
@@ -75,8 +96,8 @@ impl AutomaticSecret {
         let mut words = std::str::from_utf8(bytes).ok()?.split_ascii_whitespace();
         let name = words.next()?;
         let stage = SecretStage::ALL.into_iter().find(|stage| stage.name() == name)?;
-        let key = SecretKey(hex::decode(words.next()?).ok()?.try_into().ok()?);
-        Some(AutomaticSecret { key, stage })
+        let mut keys = words.map_while(|word| Some(SecretKey(hex::decode(word).ok()?.try_into().ok()?)));
+        Some(AutomaticSecret::held(keys.next()?).advanced_to(stage).accepting(keys))
     }
 }
 
@@ -97,12 +118,15 @@ mod tests {
 
     #[test]
     fn the_stored_form_is_fixed_and_the_key_is_not_printed() {
-        let secret = AutomaticSecret { key: SecretKey([0xab; 32]), stage: SecretStage::InUse };
+        let secret = AutomaticSecret::held(SecretKey([0xab; 32])).advanced_to(SecretStage::InUse);
         let line = format!("in-use {}", "ab".repeat(32));
         assert_eq!(secret.encode(), format!("{line}\n"));
         assert_eq!(AutomaticSecret::decode(format!("{line} more\r\n").as_bytes()), Some(secret));
         assert!((0..line.len()).all(|length| AutomaticSecret::decode(&line.as_bytes()[..length]).is_none()));
         assert!(!format!("{secret:?}").contains("171"));
+        let merged = secret.accepting((0..=255).rev().map(|byte| SecretKey([byte; 32])));
+        assert!(merged.keys().map(|key| key.0[0]).eq([0xab, 0, 1, 2, 3, 4, 5]));
+        assert_eq!(AutomaticSecret::decode(merged.encode().as_bytes()), Some(merged));
         let retired = secret.advanced_to(SecretStage::Retired);
         assert_eq!(retired.advanced_to(SecretStage::InUse), retired);
     }

@@ -100,8 +100,8 @@ impl fmt::Display for IrregularLearner {
                  not in the server line, or correct its myid"
             }
             Standing::RefusedAddress => {
-                "is refused, because that is not an address of its listed host; correct its server line, or add the \
-                 address to quorum.learnerAddresses and restart this server"
+                "is refused, because that is not an address of its listed host; if it has moved, correct its line in this \
+                 server's zoo.cfg, which needs no restart; otherwise add the address to quorum.learnerAddresses and restart this server"
             }
             Standing::RefusedWithoutId => "is refused, because it has no id; give it a myid file and a server line",
         })

@@ -67,13 +67,13 @@ impl MemberContext {
         self.secret_keeper.progress = SecretProgress { unsettled, unsupported };
     }
 
-    /// Takes a learner's secret if this member has none, and a learner's word that the secret is retired.
+    /// Takes a learner's secret if this member has none, its other keys, and its word that the secret is retired.
     fn with_learners_secrets(&self, own: Option<AutomaticSecret>) -> Option<AutomaticSecret> {
         let verified = self.bulletins.learners.values().filter(|learner| learner.is_verified);
         verified.filter_map(|learner| learner.secret).fold(own, |own, theirs| match own {
             None => Some(theirs.advanced_to(SecretStage::Held)),
-            Some(own) if own.key == theirs.key && theirs.is_retired() => Some(theirs),
-            own => own,
+            Some(own) if own.key == theirs.key && theirs.is_retired() => Some(theirs.accepting(own.keys())),
+            Some(own) => Some(own.accepting(theirs.keys())),
         })
     }
 
@@ -163,8 +163,11 @@ impl MemberContext {
 /// Returns the secret of a learner whose master has offered `offered`.
 fn following(own: Option<AutomaticSecret>, offered: Option<AutomaticSecret>) -> Option<AutomaticSecret> {
     match (own, offered) {
-        (Some(own), Some(offered)) if own.key == offered.key => Some(own.advanced_to(offered.stage)),
-        (_, Some(offered)) => Some(offered),
+        (Some(own), Some(offered)) if own.key == offered.key => {
+            Some(own.advanced_to(offered.stage).accepting(offered.keys()))
+        }
+        (Some(own), Some(offered)) => Some(offered.accepting(own.keys())),
+        (None, Some(offered)) => Some(offered),
         (own, None) => own.map(|own| own.advanced_to(SecretStage::Held)),
     }
 }

@@ -250,7 +250,7 @@ fn resume(
     // Verify the password first, so that a wrong one neither restarts the timeout nor affects the session's
     // current connection.
     let id = SessionId(request.session_id);
-    match cx.shared.config.passwords.check(id, &request.password) {
+    match cx.shared.config.passwords.check(id, &request.password, cx.shared.is_member()) {
         PasswordCheck::Right => {}
         PasswordCheck::Undecided if exists(cx.shared, id) => return cx.drop_conn(&conn, AWAITS_SECRET),
         PasswordCheck::Undecided => return refuse(cx, &conn, id),
@@ -455,5 +455,6 @@ pub(crate) fn send_response(shared: &Shared, conn: &Conn, id: SessionId, read_on
 /// it.
 pub(crate) fn verified_session_id(shared: &Shared, request: &ConnectRequest) -> Option<SessionId> {
     let id = SessionId(request.session_id);
-    (shared.config.passwords.check(id, &request.password) == PasswordCheck::Right).then_some(id)
+    (shared.config.passwords.check(id, &request.password, shared.is_member()) == PasswordCheck::Right)
+        .then_some(id)
 }

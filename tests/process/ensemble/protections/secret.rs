@@ -1,6 +1,7 @@
 //! Tests that the automatic session secret comes into use, and that no session is lost because of it.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
 
 use oxkeeper_core::types::SessionId;
 
@@ -60,6 +61,46 @@ fn ensemble_a_new_secret_survives_restarts_and_the_loss_of_a_disk() {
         assert_resumes_everywhere(&mut group, &session)?;
         assert!(group.members.iter().all(|member| !member.log().contains(&key)));
         assert_eq!(Wire::resume(group.member(3).port(), TIMEOUT_MS, session.session, [7; 16])?.session, 0);
+        Ok(())
+    });
+}
+
+#[test]
+fn ensemble_keeps_the_sessions_of_copied_data_on_hosts_with_other_keys() {
+    run(|| {
+        let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3]))?;
+        let mut sessions = Vec::new();
+        for member in &mut group.members {
+            let config = member.write_config(&group.site, &[], &[])?;
+            member.launch(&group.site, &config)?;
+            let mut session = retry(SETTLE, || Wire::connect(member.port(), TIMEOUT_MS))?;
+            assert_eq!(session.create("/lock", b"", EPHEMERAL)?, 0);
+            sessions.push(session);
+            member.stop();
+        }
+        let source = group.member(1).data_dir().join("version-2");
+        for id in [2, 3] {
+            std::fs::remove_dir_all(group.member(id).data_dir().join("version-2"))?;
+            assert!(
+                Command::new("cp")
+                    .arg("-a")
+                    .arg(&source)
+                    .arg(group.member(id).data_dir())
+                    .status()?
+                    .success()
+            );
+            group.launch(id)?;
+        }
+        open(&mut group, 3)?;
+        let Wire { session, password, .. } = sessions[0];
+        assert!(Wire::resume(group.member(3).port(), TIMEOUT_MS, session, password).is_err());
+        group.launch(1)?;
+        for member in &group.members {
+            assert_eq!(
+                retry(SETTLE, || Wire::resume(member.port(), TIMEOUT_MS, session, password))?.session,
+                session
+            );
+        }
         Ok(())
     });
 }
