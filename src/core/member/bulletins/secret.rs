@@ -128,8 +128,8 @@ impl MemberContext {
         let has_waited =
             |server| keeper.supported_since.get(&server).is_some_and(|since| now.since(*since) >= wait);
         let is_ready = is_serving
-            && listed().all(|server| members.contains_key(&server) && has_waited(server))
-            && members.values().all(|support| *support == SecretSupport::Settled)
+            && listed()
+                .all(|server| members.get(&server) == Some(&SecretSupport::Settled) && has_waited(server))
             && !self.config.replica.passwords.has_file();
         match (secret, self.config.entropy) {
             (None, Some(entropy)) if is_ready => {

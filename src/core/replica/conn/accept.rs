@@ -54,7 +54,7 @@ pub fn accept(
     conn.stats.received.fetch_add(1, Ordering::Relaxed);
     match conn.phase() {
         ConnPhase::Fresh if login::close_if_denied(shared, conn) => Accepted::FlushAndClose,
-        ConnPhase::Fresh => connect(conn, body),
+        ConnPhase::Fresh => connect(conn, body, now),
         ConnPhase::Connecting => {
             Accepted::Close("the client sent a request before its session was established")
         }
@@ -63,7 +63,8 @@ pub fn accept(
     }
 }
 
-fn connect(conn: &Arc<Conn>, body: &[u8]) -> Accepted {
+fn connect(conn: &Arc<Conn>, body: &[u8], now: Now) -> Accepted {
+    conn.record_connect_request(now.mono);
     match ConnectRequest::decode(body) {
         Ok(request) => Accepted::ToCore(accept_connect(conn, request)),
         Err(_) => Accepted::Close("the first frame is not a connect request"),

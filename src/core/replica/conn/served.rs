@@ -12,21 +12,28 @@ const SETTLING_TIME: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Service {
+    /// The arrival of the connect request.
+    greeted: AtomicU64,
     /// The arrival of the last request, or 0 before the first.
     last_request: AtomicU64,
-    /// The arrival of the first request after the latest silence.
+    /// The arrival of the first request after the latest silence, or 0 if there has been none.
     since: AtomicU64,
     is_parked: AtomicBool,
 }
 
 impl Conn {
+    pub(super) fn record_connect_request(&self, now: Instant) {
+        self.service.greeted.store(now.0, Relaxed);
+    }
+
     /// Called for each frame after the connect response.
     #[inline]
     pub(super) fn record_request(&self, now: Instant) {
-        let previous = Instant(self.service.last_request.load(Relaxed));
+        let previous =
+            Instant(self.service.last_request.load(Relaxed).max(self.service.greeted.load(Relaxed)));
         let patience =
             Duration::from_millis(u64::from(self.session().map_or(0, |it| it.timeout_ms())) * 2 / 3);
-        if previous.0 == 0 || now.since(previous) >= patience {
+        if now.since(previous) >= patience {
             self.service.since.store(now.0, Relaxed);
         }
         self.service.last_request.store(now.0, Relaxed);
