@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! → MAGIC, the token of the link or zeros (8), end of stream
-//! ← MAGIC, id (8), whether the token is the member's own (1), length (4), its server lines
+//! ← MAGIC, id (8), whether the token is the member's own (1), length (4), its server lines if so
 //! ```
 //!
 //! ZooKeeper and 0.7.0 close the connection instead. ZooKeeper 3.4 does so only at the end of the stream.
@@ -71,11 +71,13 @@ impl CallBacks {
         conn.fill(MAGIC.len() + size_of::<LinkToken>()).await?;
         conn.read_buffer.advance(MAGIC.len());
         let token = LinkToken(conn.read_buffer.get_u64().to_be_bytes());
-        let is_own_link = u8::from(*self.own_token.lock() == Some(token));
-        let lines = active.map(Ensemble::to_string).unwrap_or_default();
+        let is_own_link = *self.own_token.lock() == Some(token);
+        let lines = active.filter(|_| is_own_link).map(Ensemble::to_string).unwrap_or_default();
         let length = u32::try_from(lines.len()).map_err(io::Error::other)?.to_be_bytes();
-        conn.write(&[&MAGIC[..], &me.0.to_be_bytes(), &[is_own_link], &length, lines.as_bytes()].concat())
-            .await
+        conn.write(
+            &[&MAGIC[..], &me.0.to_be_bytes(), &[is_own_link.into()], &length, lines.as_bytes()].concat(),
+        )
+        .await
     }
 }
 

@@ -73,9 +73,19 @@ async fn weigh(
     let mut questions = ask_all(shared, candidate, if is_authenticated { &[] } else { lines });
     let started = Instant::now();
     let mut reported = None;
+    // Otherwise, a server that keeps trying would get in whenever the real member is slow for a moment.
+    let needs_answer = shared.gate.was_impersonated(server);
     while reported.is_none() {
-        let wait = if matches!(evidence.decide(), Admission::Refused(_)) { limit } else { ANSWER_PATIENCE };
-        let Ok(Some(result)) = timeout_at(started + wait, questions.join_next()).await else { break };
+        let is_refused = needs_answer || matches!(evidence.decide(), Admission::Refused(_));
+        let wait = if is_refused { limit } else { ANSWER_PATIENCE };
+        let result = match timeout_at(started + wait, questions.join_next()).await {
+            Ok(Some(result)) => result,
+            Err(_) if needs_answer => {
+                evidence.lines.iter_mut().for_each(|line| line.answer = Answer::Disowns);
+                break;
+            }
+            Ok(None) | Err(_) => break,
+        };
         let Ok((line, Some(reply))) = result else { continue };
         if reply.server == server {
             evidence.lines[line].answer = if reply.is_own_link { Answer::Confirms } else { Answer::Disowns };

@@ -5,7 +5,7 @@
 //! * A waiting connection holds its handshake permit, which bounds their number, and is closed with its port.
 //! * Nothing but [`NOT_ADMITTED`] is sent to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -52,6 +52,8 @@ pub(crate) struct Gate {
     /// Held by the thread that reads the files.
     reader: Arc<tokio::sync::Mutex<()>>,
     admitted: Mutex<BTreeMap<LinkId, (Candidate, Admission)>>,
+    /// The listed servers that have disowned a connection.
+    impersonated: Mutex<BTreeSet<ServerId>>,
     refused: Mutex<BTreeMap<Origin, (Standing, Instant)>>,
 }
 
@@ -95,6 +97,7 @@ impl Gate {
 
     /// Records a refusal, and logs it unless it repeats a recent one.
     pub(super) fn refuse(&self, server: Option<ServerId>, from: IpAddr, standing: Standing) {
+        self.impersonated.lock().extend(server.filter(|_| standing == Standing::RefusedDisowned));
         let mut refused = self.refused.lock();
         refused.retain(|_, (_, when)| when.elapsed() < REFUSAL_REPORTED);
         if refused.len() >= MAX_REFUSALS && !refused.contains_key(&(server, from)) {
@@ -103,6 +106,10 @@ impl Gate {
         if refused.insert((server, from), (standing, Instant::now())).is_none_or(|(was, _)| was != standing) {
             warn!("{}", IrregularLearner { server: server.map(|id| id.0), from, standing });
         }
+    }
+
+    pub(super) fn was_impersonated(&self, server: ServerId) -> bool {
+        self.impersonated.lock().contains(&server)
     }
 
     pub(super) fn link_closed(&self, link: LinkId) {

@@ -1,5 +1,9 @@
 //! Tests which learners receive the data.
 
+use std::time::Duration;
+
+use rustix::process::Signal;
+
 use super::{Outcome, run};
 use crate::need;
 use crate::support::ensemble::group::SETTLE;
@@ -67,10 +71,13 @@ fn ensemble_a_running_member_disowns_another_server_on_its_host() {
         let config = twin.write_config(&group.site, &lines, &[])?;
         twin.launch(&group.site, &config)?;
         wait_for_refusal(&mut group, leader, "another server runs with that id");
+        // The twin is examined again within this time, and its address must not make up for the missing answer.
+        group.member(4).signal(Signal::STOP);
+        std::thread::sleep(Duration::from_secs(7));
+        group.member(4).signal(Signal::CONT);
         assert_eq!(twin.mode(), None);
         assert!(!twin.data_dir().join("oxkeeper/session-secret").exists());
-        assert!(group.member(4).mode().is_some());
-        Ok(())
+        Ok(group.wait_all()?)
     });
 }
 
