@@ -76,6 +76,8 @@ pub struct MemberRecord {
     pub last_packet: Vec<Time>,
     /// The settings with which the member last started.
     pub failover: Failover,
+    /// Whether the member has gone back to release 0.7.0.
+    pub is_rolled_back: bool,
 }
 
 impl MemberRecord {
@@ -107,6 +109,7 @@ impl MemberRecord {
             min_epoch: 0,
             last_packet: vec![0; members],
             failover: Failover::Fast,
+            is_rolled_back: false,
         }
     }
 
@@ -139,6 +142,8 @@ pub struct Bookkeeping {
     pub epoch_end: u32,
     /// For each session, the last zxids with which its client has tried to resume it.
     pub resumed_with: BTreeMap<i64, Vec<i64>>,
+    /// Whether an operator has asked a member to retire the session secret.
+    pub is_secret_retired: bool,
 }
 
 impl Bookkeeping {
@@ -150,6 +155,7 @@ impl Bookkeeping {
             initial_histories: BTreeMap::new(),
             ensembles: vec![ensemble],
             resumed_with: BTreeMap::new(),
+            is_secret_retired: false,
             epoch_end,
         }
     }

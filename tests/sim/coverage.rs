@@ -3,12 +3,12 @@
 
 use crate::plan::Plan;
 use crate::runs::run;
-use crate::{last_copy, outages, silence, sites};
+use crate::{last_copy, outages, protections, silence, sites};
 use std::collections::BTreeMap;
 
 /// The scenarios for what random seeds have rarely or never: a link that is almost always down, frozen disks, the loss
-/// of most disks, and a second site.
-const SCRIPTED: [fn(&mut Plan); 8] = [
+/// of most disks, a second site, and a latch whose clients give their sessions up.
+const SCRIPTED: [fn(&mut Plan); 9] = [
     outages::flapping_during_maintenance,
     silence::frozen_successor,
     silence::frozen_leader_with_joiner,
@@ -17,6 +17,7 @@ const SCRIPTED: [fn(&mut Plan); 8] = [
     last_copy::emptied_majority,
     sites::frozen_site,
     sites::after_disaster,
+    protections::latch_in_outage,
 ];
 
 /// For each rule, the number of runs in which it has triggered, and how often in total.

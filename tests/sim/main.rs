@@ -42,6 +42,7 @@ mod outcome;
 mod plan;
 #[cfg(feature = "mutants")]
 mod proofs;
+mod protections;
 mod runs;
 #[cfg(feature = "mutants")]
 mod scenarios;

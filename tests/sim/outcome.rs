@@ -51,6 +51,14 @@ pub struct Summary {
     pub read_only_reads: u64,
     /// Local sessions that were upgraded to global sessions.
     pub upgrades: u64,
+    /// Examinations in which a master refused a learner or a stranger.
+    pub refusals: u64,
+    /// Attempts to resume a protected session with a computed password.
+    pub guesses: u64,
+    /// Sessions that the client of a latch gave up.
+    pub sessions_given_up: u64,
+    /// Seconds in which a listing of the latch was waiting.
+    pub listings_waiting: u64,
     /// The virtual duration of the run, in milliseconds.
     pub simulated_ms: u64,
     /// The longest time for which a client waited for a reply, in milliseconds. For several runs, this is the
@@ -86,6 +94,10 @@ impl Summary {
         self.lease_steps += o.lease_steps;
         self.read_only_reads += o.read_only_reads;
         self.upgrades += o.upgrades;
+        self.refusals += o.refusals;
+        self.guesses += o.guesses;
+        self.sessions_given_up += o.sessions_given_up;
+        self.listings_waiting += o.listings_waiting;
         self.simulated_ms += o.simulated_ms;
         self.steps += o.steps;
         self.longest_wait_ms = self.longest_wait_ms.max(o.longest_wait_ms);

@@ -12,8 +12,10 @@ use crate::faults::Fault;
 use crate::heap::{MS, SECOND, Time};
 use crate::leases::Leases;
 use crate::net::MemberIndex;
+use crate::protections::Protections;
 use oxkeeper_core::member::MemberConfig;
 use oxkeeper_core::types::random::SplitMix64;
+use oxkeeper_core::types::session_secret::SecretStage;
 use oxkeeper_core::zab::leader::LagLimits;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -116,6 +118,8 @@ pub enum Expect {
     NoClients(MemberIndex),
     /// Every client that has a session is connected, except for at most one, whose session may be closing.
     Resumed,
+    /// Every member of this release has the automatic session secret in this stage, or has none.
+    Secret(Option<SecretStage>),
 }
 
 /// The ensemble, its settings and the workload of a run.
@@ -218,6 +222,7 @@ pub struct Shape {
     pub leases: Leases,
     /// `sslQuorum`. Only its effect on the members' timing is simulated.
     pub quorum_tls: bool,
+    pub protections: Option<Protections>,
 }
 
 impl Shape {
@@ -283,6 +288,7 @@ impl Shape {
             zookeepers: 0,
             leases: Leases::On,
             quorum_tls: false,
+            protections: None,
         }
         .with_modes(&mut rng)
     }
@@ -382,10 +388,11 @@ impl Plan {
         let mut plan = Plan::searched_with_leases(seed);
         crate::leases::draw(seed, &mut plan.shape);
         plan.disks_fill_together = SplitMix64::new(seed ^ 0xd15c).below(2) == 0;
+        crate::protections::draw(&mut plan);
         plan
     }
 
-    /// Like [`Plan::searched`], with the defaults of `sessionLeases` and `sslQuorum`.
+    /// Like [`Plan::searched`], with the defaults of `sessionLeases` and `sslQuorum`, and without [`Protections`].
     pub fn searched_with_leases(seed: u64) -> Plan {
         let mut plan = Plan::of(seed);
         plan.snapshots_after_elections = !seed.is_multiple_of(3);

@@ -8,6 +8,7 @@ use crate::disturbances::{follower_blip, forgotten_connections};
 use crate::heap::SECOND;
 use crate::outages;
 use crate::plan::{Disruption, Plan};
+use crate::protections;
 use crate::scenarios::{calm, clients_move_to_a_lagging_member, slow_disks, snapshots};
 
 /// A run that shows that one checker is needed.
@@ -81,4 +82,7 @@ pub const ALL: &[Proof] = &[
     proof(20, "flapping-keeps-sessions", 0, outages::flapping_during_maintenance),
     proof(21, "read-only-awaits-election", 0, outages::cut_off_with_read_only_mode),
     proof(22, "full-leader-stays", 0, crate::full_disks::little_space),
+    proof(23, "unlisted-learner-served", 0, protections::calm),
+    proof(24, "computed-password-accepted", 0, protections::calm),
+    proof(25, "latch-listed-at-once", 0, protections::latch_in_outage),
 ];

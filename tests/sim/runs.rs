@@ -246,6 +246,10 @@ fn no_seed_breaks_an_invariant() {
             total.exhausted_epochs,
             total.runs_without_leases,
             total.lease_steps,
+            total.refusals,
+            total.guesses,
+            total.sessions_given_up,
+            total.listings_waiting,
         ];
         assert!(
             rare.iter().all(|n| *n > 0),

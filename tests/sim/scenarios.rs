@@ -24,6 +24,7 @@ use crate::last_copy::{awaited_last_copy, emptied_majority, growth, lost_log_dis
 use crate::mistakes::{self, Mistake};
 use crate::outages;
 use crate::plan::Plan;
+use crate::protections;
 use crate::silence;
 use crate::sites::{
     after_disaster, failed_promotion, frozen_site, frozen_survivor, lone_survivor, standby_away, two_sites,
@@ -754,6 +755,29 @@ pub const ALL: &[Scenario] = &[
     row("a multi fails at the overflow of the sequence counter", "sequence-stops-in-multi", &["I15"], 0)
         .shaped(sequence_overflow),
     row("a failed multi applies its first parts", "multi-partial", &["I9", "I12"], 0),
+    row("an impostor on a member's host gets the data", "disowned-learner-served", &["I23"], 0)
+        .shaped(protections::calm),
+    row("a joining server gets the session secret", "secret-sent-to-any-learner", &["I23"], 0)
+        .shaped(protections::with_joiners),
+    row("a growing ensemble keeps its newcomers out", "newcomer-needs-the-leaders-line", &["I15"], 0)
+        .shaped(protections::rolling_growth),
+    row(
+        "a session is protected before all members have the secret",
+        "secret-used-before-stored",
+        &["I24"],
+        0,
+    )
+    .shaped(protections::slow_spread),
+    row("sessions stay protected beside an older member", "secret-ignores-older-member", &["I15"], 0)
+        .shaped(protections::rollback_without_retirement),
+    row("a member without the secret expires sessions", "member-without-secret-expires", &["I24"], 0)
+        .shaped(protections::member_awaits_secret),
+    row("a learner lists a latch with an abandoned znode", "latch-doubts-unsent", &["I25"], 0)
+        .shaped(protections::latch_in_outage),
+    row("an abandoned attempt to resume ends a doubt", "resume-ends-latch-doubt", &["I25"], 0)
+        .shaped(protections::latch_in_pause),
+    row("a dead contender blocks the other clients of a latch", "older-session-waits-for-latch", &["I25"], 0)
+        .shaped(protections::contender_dies),
 ];
 
 #[test]

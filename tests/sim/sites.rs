@@ -166,6 +166,12 @@ fn draw_disturbance(rng: &mut SplitMix64, site: Range<MemberIndex>, at: Time, la
 
 /// Returns the plan that the search runs. About two seeds in three have the ticks of a real site.
 fn searched(seed: u64) -> Plan {
+    let mut plan = with_drawn_faults(seed);
+    crate::protections::draw(&mut plan);
+    plan
+}
+
+fn with_drawn_faults(seed: u64) -> Plan {
     let mut plan = Plan::of(seed);
     let mut rng = SplitMix64::new(seed ^ 0x2517);
     match rng.below(8) {

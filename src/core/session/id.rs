@@ -37,7 +37,7 @@ impl SessionIdGenerator {
 }
 
 /// Returns the 16-byte password of a session, which is identical to the one that ZooKeeper generates.
-pub(crate) fn password(id: SessionId) -> [u8; PASSWORD_LENGTH] {
+pub fn password(id: SessionId) -> [u8; PASSWORD_LENGTH] {
     const SECRET: i64 = 0xB341_5C00;
     let mut random = JavaRandom::new(id.0 ^ SECRET);
     let mut out = [0u8; PASSWORD_LENGTH];

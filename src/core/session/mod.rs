@@ -17,8 +17,7 @@ mod secrets;
 mod tracker;
 
 pub(crate) use id::SessionIdGenerator;
-#[cfg(test)]
-pub(crate) use id::password;
+pub use id::password;
 pub(crate) use outages::Outages;
 pub(crate) use reports::{LearnerReport, LearnerReports};
 pub use secrets::SessionPasswords;

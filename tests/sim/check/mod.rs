@@ -1,4 +1,4 @@
-//! The checkers for the invariants I1 to I22, with one file per invariant.
+//! The checkers for the invariants I1 to I25, with one file per invariant.
 //!
 //! The world reports each relevant step to every checker as an [`Observation`]. All checkers are enabled
 //! unless the plan disables some.
@@ -33,6 +33,9 @@ mod i19_live_sessions_survive;
 mod i20_dead_sessions_end;
 mod i21_reads_continue;
 mod i22_leader_has_room;
+mod i23_only_members;
+mod i24_session_secret;
+mod i25_latches;
 
 pub use i10_sessions::sessions_in;
 
@@ -49,6 +52,7 @@ use oxkeeper_core::peer_proto::{Notification, Packet};
 use oxkeeper_core::proto::ReplyHeader;
 use oxkeeper_core::replica::RecoveredDatabase;
 use oxkeeper_core::tree::Tree;
+use oxkeeper_core::types::ServerId;
 use std::collections::BTreeSet;
 
 /// Something that has happened in the simulation, as reported to the checkers.
@@ -167,6 +171,20 @@ pub enum Observation<'a> {
     Abandoned { session: i64 },
     /// A client has timed out while a running member was holding back output for it.
     Starved { who: MemberIndex, client: usize },
+    /// A member is sending a packet to a learner that is not the member `learner`, or that nobody lists.
+    SentToOutsider { who: MemberIndex, learner: ServerId, packet: &'a Packet, admits_joiners: bool },
+    /// A member's disk has stored the session secret.
+    SecretStored { who: MemberIndex },
+    /// A client has received the password of its session.
+    Issued { who: MemberIndex, session: i64, password: &'a [u8] },
+    /// A member has answered a connect request with a computed password. `session` is 0 if it has refused it.
+    Guessed { who: MemberIndex, session: i64 },
+    /// A member has told a client that its live session has expired, and only the password can be the reason.
+    PasswordRefused { who: MemberIndex, session: i64 },
+    /// A client holds the latch in `session`, by a znode that the session `owner` has created.
+    Holds { client: usize, session: i64, znode: &'a str, owner: i64 },
+    /// A member is delaying a listing of the latch, which has znodes of `owners`. This is sampled once per second.
+    Waits { who: MemberIndex, session: i64, owners: &'a [i64] },
     /// From now on, no fault of the run justifies a change of role.
     Stable,
     /// A liveness requirement was not met, for example because the ensemble did not recover in time after the
@@ -189,6 +207,8 @@ pub struct Survey<'a> {
     pub needless_full_leader: Option<MemberIndex>,
     /// `Plan::leader_within`, or `None` while a disk or a link is slow or a disk is failing.
     pub leader_within: Option<Time>,
+    /// Whether no fault is in effect, and all members serve and hear each other.
+    pub is_calm: bool,
 }
 
 /// The state of the simulation that checkers can read.
@@ -257,6 +277,9 @@ impl Checks {
             Box::new(i20_dead_sessions_end::DeadSessionsEnd::default()),
             Box::new(i21_reads_continue::ReadsContinue::default()),
             Box::new(i22_leader_has_room::LeaderHasRoom::default()),
+            Box::new(i23_only_members::OnlyMembers),
+            Box::new(i24_session_secret::SessionSecret::default()),
+            Box::new(i25_latches::Latches::default()),
         ];
         list.retain(|check| only.is_none_or(|n| n == check.number()) && !off.contains(&check.number()));
         Checks { list }

@@ -10,8 +10,10 @@
 //!   the outcome of its pending requests stays unknown.
 
 mod draw;
+mod latch;
 
 pub use draw::Mix;
+pub use latch::{LATCH, Latch};
 
 use crate::heap::{MS, SECOND, Time};
 use crate::history::event_kind;
@@ -167,6 +169,8 @@ pub struct Client {
     pub synced: i64,
     /// The number of writes that have been acknowledged to this client.
     pub acknowledged: u64,
+    /// If set, the client sends only the requests of a latch.
+    pub latch: Option<Latch>,
 }
 
 impl Client {
@@ -197,6 +201,7 @@ impl Client {
             linearizable_sync: false,
             synced: 0,
             acknowledged: 0,
+            latch: None,
         }
     }
 
@@ -238,6 +243,7 @@ impl Client {
         self.phase = Phase::Disconnected;
         self.wire = 0;
         self.sent.clear();
+        self.latch.iter_mut().for_each(Latch::lose_connection);
         (self.wants_read_only, self.reads_only, self.synced) = (false, false, 0);
     }
 
@@ -246,6 +252,7 @@ impl Client {
         self.session = None;
         self.watches.clear();
         self.owned.clear();
+        self.latch.iter_mut().for_each(Latch::lose_session);
     }
 
     /// Handles a connect response from a member in read-only mode. The client stays for a few seconds. That
@@ -346,6 +353,7 @@ impl Client {
         if header.xid != xid::PING {
             self.last_zxid = self.last_zxid.max(at);
         }
+        self.handle_latch_reply(sent, header, body);
         let ok = header.err == 0;
         let missing = header.err == Code::NoNode.number();
         match &sent.ask {
@@ -397,6 +405,7 @@ impl Client {
         // Event type 2 is `NodeDeleted`.
         if event == 2 {
             self.versions.remove(path);
+            self.latch.iter_mut().for_each(Latch::handle_deletion);
         }
         self.watches.retain(|w, since| {
             if !w.kind.is_triggered_by(event) || !w.covers(path) {

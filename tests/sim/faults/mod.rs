@@ -127,6 +127,12 @@ pub enum FaultKind {
     ResetAll,
     /// An operator asks this member for a promotion that is expected to fail, and does not try again.
     FailPromotion { who: MemberIndex },
+    /// The other members cannot resolve the name of this one, which can still connect to them.
+    Unresolved { who: MemberIndex },
+    /// An operator writes the server lines of all machines into a member's `zoo.cfg`.
+    ListAll { who: MemberIndex },
+    /// A process is killed, and restarts as release 0.7.0.
+    RollBack { who: MemberIndex },
     /// A client sends a `reconfig` request that adds or removes a member.
     Reconfigure { joins: Option<MemberIndex>, leaves: Option<MemberIndex>, observer: bool },
 }

@@ -3,6 +3,7 @@
 
 use super::World;
 use crate::book::id;
+use crate::faults::FaultKind;
 use crate::heap::MS;
 use crate::leases::Failover;
 use crate::net::MemberIndex;
@@ -32,7 +33,10 @@ pub(super) fn settings(plan: &Plan) -> Settings {
     s.quorum.connect_to_learner_master_limit = shape.ticks.init_limit;
     s.quorum.sync_limit = shape.ticks.sync_limit;
     s.quorum.ssl_quorum = shape.quorum_tls;
-    s.quorum.reconfig_enabled = !shape.second_site;
+    let reconfigures =
+        || plan.schedule().iter().any(|fault| matches!(fault.what, FaultKind::Reconfigure { .. }));
+    s.quorum.reconfig_enabled =
+        !shape.second_site && shape.protections.is_none_or(|it| it.admits_joiners || reconfigures());
     s.quorum.linearizable_sync &= shape.linearizable_sync;
     s.quorum.epoch_end = shape.epoch_end.unwrap_or(s.quorum.epoch_end);
     let relays = if shape.second_site { plan.seed % 2 == 1 } else { shape.relays };
@@ -106,6 +110,7 @@ impl World {
         if self.plan.shape.is_zookeeper(who) {
             super::zookeeper::configure(&mut config);
         }
+        self.configure_protections(who, &mut config);
         config
     }
 }

@@ -97,7 +97,7 @@ impl World {
 
     /// Opens a connection to a member and requests a new session, bypassing the simulated network.
     pub(super) fn connect_directly(&mut self, who: usize, number: usize, timeout: i32) -> Arc<Conn> {
-        self.request_session(who, number, timeout, None)
+        self.request_session(who, number, timeout, None, None)
     }
 
     /// Returns whether a member closes the connection of a new client without a response.
@@ -111,7 +111,7 @@ impl World {
 
     /// Returns whether a member grants a session to a new client that accepts read-only mode.
     pub(super) fn admits_reader(&mut self, who: usize) -> bool {
-        let conn = self.request_session(who, self.heap.now() as usize, 10_000, Some(true));
+        let conn = self.request_session(who, self.heap.now() as usize, 10_000, Some(true), None);
         let Some(process) = &self.machines[who].process else { return false };
         let mut bytes = Vec::new();
         conn.take_chunk(&mut bytes, || process.shared.may_send(&conn, self.now(who).mono));
@@ -120,20 +120,22 @@ impl World {
         response.is_some_and(|response| response.session_id != 0)
     }
 
-    fn request_session(
+    pub(super) fn request_session(
         &mut self,
         who: usize,
         number: usize,
         timeout: i32,
         read_only: Option<bool>,
+        resumed: Option<(i64, Vec<u8>)>,
     ) -> Arc<Conn> {
+        let (session_id, password) = resumed.unwrap_or((0, vec![0; 16]));
         let peer = "10.2.0.1:5000".parse().expect("an address");
         let request = ConnectRequest {
             protocol_version: 0,
             last_zxid_seen: 0,
             timeout,
-            session_id: 0,
-            password: vec![0; 16],
+            session_id,
+            password,
             read_only,
         };
         let mut frame = Vec::new();

@@ -70,7 +70,10 @@ impl World {
                 self.net.dark.insert(who);
                 self.kill(who, true);
             }
-            FaultKind::ClientDies { number } => self.kill_client(number),
+            FaultKind::ClientDies { number } => {
+                self.kill_client(number);
+                self.clients[number].latch.iter_mut().for_each(|latch| *latch = latch.restarted());
+            }
             FaultKind::BlockQuorumPort { who } => self.net.blocked_quorum_port = Some(who),
             FaultKind::ForgetConnections => self.net.forgotten_up_to = self.net.next_number(),
             FaultKind::DialsFail => self.net.do_dials_fail = true,
@@ -114,6 +117,12 @@ impl World {
             }
             FaultKind::SwitchSites => self.begin_promotion(None),
             FaultKind::LoseSite(loss) => self.begin_promotion(Some((loss, lasts))),
+            FaultKind::Unresolved { .. } => {}
+            FaultKind::ListAll { who } => self.machines[who].ensemble = super::ensemble(&self.plan),
+            FaultKind::RollBack { who } => {
+                self.crash(who, false, lasts);
+                self.book.members[who].is_rolled_back = true;
+            }
             FaultKind::ResetAll => self.reset_all(),
             FaultKind::FailPromotion { who } => self.ask_once(who),
             FaultKind::Reconfigure { joins, leaves, observer } => self.reconfigure(joins, leaves, observer),
@@ -313,7 +322,7 @@ impl World {
     }
 
     fn reconfigure(&mut self, joins: Option<MemberIndex>, leaves: Option<MemberIndex>, observer: bool) {
-        let there = |c: &&mut crate::clients::Client| c.phase == Phase::Connected;
+        let there = |c: &&mut crate::clients::Client| c.phase == Phase::Connected && c.latch.is_none();
         let now = self.heap.now();
         let role = if observer { Part::Observer } else { Part::Participant };
         let joining =

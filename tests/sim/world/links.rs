@@ -4,6 +4,7 @@
 //! Messages travel as bytes, and are encoded and decoded by the production codecs. A notification that cannot
 //! be sent is kept until a newer one replaces it, as in a queue of length one.
 
+use super::admission::Gate;
 use super::dials::Purpose;
 use super::members::{Link, Process};
 use super::{Event, World};
@@ -170,8 +171,10 @@ impl World {
     }
 
     fn add_link(&mut self, who: MemberIndex, number: u64, pipe: u64, peer: MemberIndex, known: bool) {
+        let is_examined = !known && self.plan.shape.protections.is_some() && !self.is_old(who);
+        let gate = if is_examined { Gate::Unseen } else { Gate::Open };
         if let Some(p) = &mut self.machines[who].process {
-            p.links.insert(number, Link { pipe, peer, inbox: BytesMut::new(), receiver: None, known });
+            p.links.insert(number, Link { pipe, peer, inbox: BytesMut::new(), receiver: None, known, gate });
         }
     }
 
@@ -180,6 +183,9 @@ impl World {
         let Some((pipe, peer)) =
             self.machines[who].process.as_ref().and_then(|p| p.links.get(&link)).map(|l| (l.pipe, l.peer))
         else {
+            if let LinkItem::Bytes(bytes) = item {
+                self.observe_sent_to_stranger(who, link, &bytes);
+            }
             return;
         };
         match item {
@@ -216,6 +222,9 @@ impl World {
                 self.note_initial(who, packet.zxid);
             }
             self.trace(|| format!("{} -> {}: {:?} {}", id(who), id(to), packet.kind, packet.zxid));
+            if self.is_outsider(to) && self.net.pipes.get(&pipe).is_some_and(|p| p.acceptor.0 == who) {
+                self.observe_disclosure(who, id(self.machines[to].clone_of.unwrap_or(to)), &packet);
+            }
             let disk = self.machines[who].disk.clone();
             let seen = Observation::Sent { who, pipe, packet: &packet, disk: &disk };
             match matches!(packet.kind, PacketKind::Ack | PacketKind::AckEpoch) {
@@ -325,15 +334,26 @@ impl World {
         if let Some(l) = self.link(who, link) {
             l.inbox.extend_from_slice(&bytes);
         }
-        self.read(who, link);
+        if self.passes_gate(who, link) {
+            self.read(who, link);
+        }
     }
 
-    fn link(&mut self, who: MemberIndex, link: u64) -> Option<&mut Link> {
+    /// Tells a member about a connection that it has accepted, unless it knows already.
+    pub(super) fn announce_link(&mut self, who: MemberIndex, link: u64) {
+        if let Some(l) = self.link(who, link).filter(|l| !l.known) {
+            l.known = true;
+            let from = format!("{}", id(l.peer));
+            self.send_input(who, MemberInput::LinkAccepted { link: LinkId(link), from });
+        }
+    }
+
+    pub(super) fn link(&mut self, who: MemberIndex, link: u64) -> Option<&mut Link> {
         self.machines[who].process.as_mut()?.links.get_mut(&link)
     }
 
     /// Decodes the complete packets and the snapshot data in a link's inbox, and passes them to the member.
-    fn read(&mut self, who: MemberIndex, link: u64) {
+    pub(super) fn read(&mut self, who: MemberIndex, link: u64) {
         let life = self.machines[who].life;
         let batches = self.plan.shape.packet_batches;
         loop {
@@ -355,10 +375,7 @@ impl World {
             let next = || Packet::decode(&mut l.inbox.clone(), PACKET_BYTES).ok().flatten();
             let one_of_many = batches && is_batchable(&packet) && next().as_ref().is_some_and(is_batchable);
             // The accepting member learns about a connection only when the first packet arrives.
-            if !std::mem::replace(&mut l.known, true) {
-                let from = format!("{}", id(l.peer));
-                self.send_input(who, MemberInput::LinkAccepted { link: LinkId(link), from });
-            }
+            self.announce_link(who, link);
             self.book.members[who].last_packet[peer] = self.heap.now();
             if packet.kind == PacketKind::Ping
                 && !self.are_native(who, peer)

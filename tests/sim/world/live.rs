@@ -38,6 +38,7 @@ impl World {
         while self.acknowledged() < self.plan.min_writes && self.heap.now() < limit {
             self.run_until(self.heap.now() + SECOND);
         }
+        self.await_protections();
         self.clients_active = false;
         let limit = self.heap.now() + 3 * (self.plan.shape.ticks.init_time() + ELECTION);
         let mut what = self.open_requests();
@@ -83,7 +84,7 @@ impl World {
         }
     }
 
-    /// Gives I17 to I22 their periodic observations.
+    /// Gives I17 to I25 their periodic observations.
     pub(super) fn check_availability(&mut self) {
         let now = self.heap.now();
         if self.plan.stable_from.is_some_and(|from| now >= from) {
@@ -108,6 +109,7 @@ impl World {
             healthy: (0..self.machines.len()).map(|who| self.is_healthy(who)).collect(),
             denies_readers,
             needless_full_leader: self.needless_full_leader(),
+            is_calm: self.is_calm(),
             leader_within: self.plan.leader_within.filter(|_| !is_slow),
         };
         let view =
@@ -195,6 +197,8 @@ impl World {
                     self.clients.iter().filter(|c| c.session.is_some() && c.phase != Phase::Connected).count()
                         <= 1
                 }
+                Expect::Secret(stage) => (0..pages.len())
+                    .all(|who| self.is_old(who) || self.secret_of(who).map(|secret| secret.stage) == stage),
                 Expect::NoClients(who) => {
                     self.clients.iter().all(|c| c.at != self.roles[who] || c.phase != Phase::Connected)
                 }
@@ -205,7 +209,7 @@ impl World {
     }
 
     /// Returns the members of the current configuration.
-    fn configured_members(&self) -> Vec<MemberIndex> {
+    pub(super) fn configured_members(&self) -> Vec<MemberIndex> {
         let e = self.book.leader().map_or(&self.machines[0].ensemble, |w| &self.machines[w].ensemble);
         e.members.keys().map(|id| *id as MemberIndex - 1).collect()
     }

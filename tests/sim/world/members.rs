@@ -6,6 +6,7 @@
 //!   the same disk, so they cannot be written while that disk is failing.
 //! * A member's outputs are processed in the order in which they are polled.
 
+use super::admission::Gate;
 use super::channels::Peer;
 use super::dials::Dial;
 use super::{Event, TICK, World};
@@ -26,8 +27,10 @@ use oxkeeper_core::disk_worker::{
 use oxkeeper_core::limits::STEP_WORK;
 use oxkeeper_core::member::{Member, MemberInput, MemberOutput, RoleChange};
 use oxkeeper_core::replica::{DiskDone, DiskOp, Shared};
+use oxkeeper_core::session::SessionPasswords;
 use oxkeeper_core::types::random::SplitMix64;
-use oxkeeper_core::types::{Instant, Now, ServerRole};
+use oxkeeper_core::types::{Instant, Now, ServerId, ServerRole};
+use oxkeeper_core::zab::admission::Roster;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -84,6 +87,10 @@ pub struct Process {
     pub busy: bool,
     pub links: BTreeMap<u64, Link>,
     pub next_link: u64,
+    pub roster: Roster,
+    /// The id that the stranger on each link has given.
+    pub strangers: BTreeMap<u64, ServerId>,
+    pub passwords: Arc<SessionPasswords>,
     /// The election channels to the other members.
     pub peers: BTreeMap<MemberIndex, Peer>,
     pub dials: BTreeMap<u64, Dial>,
@@ -105,6 +112,7 @@ pub struct Link {
     pub receiver: Option<SnapshotReceiver<MemDisk>>,
     /// Whether the member has been notified of this connection.
     pub known: bool,
+    pub gate: Gate,
 }
 
 impl Machine {
@@ -267,10 +275,13 @@ impl World {
             snapshot_size_factor: Some(config.snapshot_size_factor),
         };
         let (worker, start) = found.split(policy, rules);
+        let passwords = config.replica.passwords.clone();
         let member = Member::new(config, start, self.now(who), self.watcher.clone());
         let machine = &mut self.machines[who];
         machine.life += 1;
         machine.is_off = false;
+        let mut roster = Roster::default();
+        roster.own = [&machine.ensemble].into_iter().chain(&machine.next).cloned().map(Arc::new).collect();
         machine.process = Some(Process {
             shared: member.shared(),
             member,
@@ -281,6 +292,9 @@ impl World {
             busy: false,
             links: BTreeMap::new(),
             next_link: 0,
+            roster,
+            strangers: BTreeMap::new(),
+            passwords,
             peers: BTreeMap::new(),
             dials: BTreeMap::new(),
             timer: Time::MAX,
@@ -491,6 +505,10 @@ impl World {
 
     fn new_config(&mut self, who: MemberIndex, ensemble: Ensemble, active: bool) {
         self.trace(|| format!("{}: configuration {:x}, active {active}", id(who), ensemble.version));
+        if let Some(process) = &mut self.machines[who].process {
+            process.roster.own.truncate(usize::from(!active));
+            process.roster.own.push(Arc::new(ensemble.clone()));
+        }
         if self.plan.shape.second_site {
             // A promotion writes no configuration file.
             if !self.book.ensembles.contains(&ensemble) {

@@ -10,6 +10,7 @@
 //! * Members are driven only through the interface that the production server uses.
 //! * The checkers see every packet and vote when it is sent, before it arrives anywhere.
 
+mod admission;
 mod begin;
 mod channels;
 mod config;
@@ -22,6 +23,7 @@ mod links;
 mod live;
 mod load;
 mod members;
+mod protections;
 mod replaced_disks;
 mod roles;
 mod sites;
@@ -84,6 +86,8 @@ pub enum Event {
     Unacknowledged { who: MemberIndex, to: MemberIndex, connection: u64 },
     /// A request for a quorum connection arrives at `to`, which accepts or refuses it.
     Dialled { from: MemberIndex, to: MemberIndex, link: u64, life: u32, relay: bool },
+    /// A master has collected the evidence about the learner on this link.
+    Examine { who: MemberIndex, link: u64, life: u32 },
     /// A dial to a quorum port has opened its TCP connection, and begins a slow handshake.
     Reached { who: MemberIndex, link: u64, life: u32 },
     /// Bytes arrive at one end of a quorum connection. `None` means that the other end has closed it.
@@ -175,6 +179,9 @@ pub struct World {
     disk_copy: Option<(MemDisk, MemberRecord)>,
     /// The random generator for the network between clients and members, and for the clients' start times.
     client_net_rng: SplitMix64,
+    /// The random generator for everything that only runs with protections have.
+    protection_rng: SplitMix64,
+    guess: Option<protections::Guess>,
     book: Bookkeeping,
     history: History,
     checks: Checks,
@@ -249,6 +256,8 @@ impl World {
             roles: (0..members).collect(),
             disk_copy: None,
             client_net_rng: SplitMix64::new(seed()),
+            protection_rng: SplitMix64::new(plan.seed ^ 0x5ec2),
+            guess: None,
             book: Bookkeeping::new(members, ensemble, replica.epoch_end),
             history: History::new(replica.tree),
             checks: Checks::new(plan.only_check, plan.disabled_checks.clone()),
@@ -267,6 +276,13 @@ impl World {
             replica,
             rules,
         };
+        world.add_latch_clients();
+        if let Some(founders) = world.plan.shape.protections.and_then(|it| it.founders) {
+            let mut first = world.machines[0].ensemble.clone();
+            first.members.retain(|id, _| *id <= founders as u64);
+            world.machines[..founders].iter_mut().for_each(|machine| machine.ensemble = first.clone());
+            world.book.ensembles.push(first);
+        }
         for c in &mut world.clients {
             (c.tries_read_only, c.linearizable_sync) =
                 (world.plan.shape.read_only && c.number < 2, world.plan.shape.linearizable_sync);
@@ -386,6 +402,7 @@ impl World {
             Event::Refused { who, link, life } if self.alive(who, life) => {
                 self.link_down(who, link, "refused");
             }
+            Event::Examine { who, link, life } if self.alive(who, life) => self.examine(who, link),
             Event::Reached { who, link, life } if self.alive(who, life) => {
                 self.send_input(who, MemberInput::Progress { link: LinkId(link) });
             }
@@ -417,6 +434,7 @@ impl World {
                 self.summary.longest_wait_ms = self.summary.longest_wait_ms.max(waits);
                 self.check_outages();
                 self.check_availability();
+                self.probe_protections();
                 self.net.sweep();
                 self.heap.after(TICK, Event::Tick);
             }
@@ -433,6 +451,7 @@ impl World {
             | Event::Unacknowledged { who, .. }
             | Event::Refused { who, .. }
             | Event::Reached { who, .. }
+            | Event::Examine { who, .. }
             | Event::Sent { who, .. }
             | Event::DiskWork { who, .. }
             | Event::DiskCompletion { who, .. }

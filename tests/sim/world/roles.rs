@@ -32,6 +32,9 @@ impl World {
             | FaultKind::DiskFails { who, .. }
             | FaultKind::Stall { who, .. }
             | FaultKind::Freeze { who }
+            | FaultKind::Unresolved { who }
+            | FaultKind::ListAll { who }
+            | FaultKind::RollBack { who }
             | FaultKind::Wipe { who }
             | FaultKind::LoseLogDisk { who }
             | FaultKind::FlipOldRecord { who }

@@ -17,7 +17,7 @@ use crate::plan::Disruption;
 use oxkeeper_core::jute::Reader;
 use oxkeeper_core::member::MemberInput;
 use oxkeeper_core::proto::{ConnectResponse, ReplyHeader, WatcherEvent, xid};
-use oxkeeper_core::replica::{Accepted, Conn, Input, Wake, accept};
+use oxkeeper_core::replica::{Accepted, Conn, ConnPhase, Input, Wake, accept};
 use oxkeeper_core::types::{ConnId, SessionId};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -37,6 +37,8 @@ pub struct ClientConnection {
     dropped_by_client: bool,
     /// Whether the member has output for the client that its lease does not allow it to send.
     is_withheld: bool,
+    /// Whether the member has closed the connection in the step in which it was asked to resume a live session.
+    is_refused_at_once: bool,
 }
 
 /// Like `World::see`, for an observation that borrows from `self.clients`. This is a macro because the method
@@ -70,6 +72,9 @@ impl World {
     /// Runs one iteration of a client's main loop, and schedules the next one.
     pub(super) fn run_client(&mut self, number: usize) {
         let now = self.heap.now();
+        if self.clients[number].latch.is_some() {
+            return self.run_latch_client(number);
+        }
         let depth = self.plan.shape.pipeline_depth;
         let c = &mut self.clients[number];
         let is_idle = self.plan.shape.idle_from.is_some_and(|from| (from..self.plan.length).contains(&now));
@@ -120,6 +125,23 @@ impl World {
         }
     }
 
+    fn run_latch_client(&mut self, number: usize) {
+        let now = self.heap.now();
+        self.heap.after(POLL_INTERVAL, Event::Client { number });
+        if self.clients[number].phase != Phase::Disconnected && self.clients[number].is_timed_out(now) {
+            self.time_out(number);
+        }
+        self.run_latch(number);
+        match self.clients[number].phase {
+            Phase::Disconnected => self.dial_member(number),
+            Phase::Connected if self.clients[number].is_ping_due(now) => {
+                let body = self.clients[number].ping(now);
+                self.send_client_frame(number, body);
+            }
+            Phase::Connecting | Phase::Connected => {}
+        }
+    }
+
     /// Connects a client to a random member, like a real client with a shuffled server list.
     fn dial_member(&mut self, number: usize) {
         let who = self.clients[number].rng.below(self.machines.len() as u64) as MemberIndex;
@@ -142,6 +164,7 @@ impl World {
             last_arrival: [0; 2],
             dropped_by_client: false,
             is_withheld: false,
+            is_refused_at_once: false,
         };
         self.wires.insert(wire, entry);
         self.send_client_frame(number, body);
@@ -246,10 +269,9 @@ impl World {
             return self.close_wire(wire);
         }
         let client = &self.clients[w.client];
-        if let Some((session, _)) = client.session
-            && !client.wants_read_only
-            && !self.is_closing(who, session)
-        {
+        let resumed = client.session.as_ref().filter(|_| !client.wants_read_only).map(|(id, _)| *id);
+        let is_live = resumed.is_some_and(|session| self.must_not_refuse(who, session));
+        if let Some(session) = resumed.filter(|session| !self.is_closing(who, *session)) {
             self.see(&Observation::Resuming { who, session });
         }
         let peer = "10.1.0.1:5000".parse().expect("an address");
@@ -259,6 +281,9 @@ impl World {
             (w.life, w.conn) = (self.machines[who].life, Some(conn.clone()));
         }
         self.accept_frame(wire, &conn, body);
+        if let Some(w) = self.wires.get_mut(&wire) {
+            w.is_refused_at_once = is_live && conn.phase() == ConnPhase::Closed;
+        }
     }
 
     /// Passes a frame to the member's production request handling.
@@ -425,12 +450,20 @@ impl World {
             };
         }
         if session == 0 {
+            let client = &self.clients[number];
+            if let Some((session, _)) = client.session
+                && self.wires[&client.wire].is_refused_at_once
+            {
+                self.see(&Observation::PasswordRefused { who, session });
+            }
             self.clients[number].lose_session();
             return self.drop_connection(number);
         }
+        self.see(&Observation::Issued { who, session, password: &answer.password });
         if let Some(body) = self.clients[number].handle_connect(session, &answer.password, now) {
             self.send_client_frame(number, body);
         }
+        self.run_latch(number);
     }
 
     fn notification(&mut self, number: usize, zxid: i64, r: &mut Reader<'_>) {
@@ -464,6 +497,12 @@ impl World {
         }
         if self.clients[number].handle_reply(&sent, header, body) {
             self.highest_acked = self.highest_acked.max(header.zxid.0);
+        }
+        let client = &self.clients[number];
+        if let Some((znode, owner)) = client.latch.as_ref().and_then(|latch| latch.held_by())
+            && let Some((session, _)) = client.session
+        {
+            show!(self, Observation::Holds { client: number, session, znode, owner: *owner });
         }
         if sent.ask == crate::clients::RequestKind::Close && header.err == 0 {
             self.clients[number].lose_session();

@@ -55,7 +55,7 @@ impl Conn {
     }
 
     /// Returns whether a listing of a latch is waiting, and with it all later requests.
-    pub(super) fn is_parked(&self) -> bool {
+    pub fn is_parked(&self) -> bool {
         self.service.is_parked.load(Relaxed)
     }
 }

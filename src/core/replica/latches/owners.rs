@@ -63,7 +63,7 @@ impl LatchOwners {
         self.question.clear();
         let mut doubted = Vec::new();
         let mut next: Option<Instant> = None;
-        for owner in store.tree.latch_owners() {
+        for owner in store.tree.latch_owners().filter(|_| shared.config.guards_latches) {
             let timeout =
                 Duration::from_millis(tracker.get(owner).map_or(0, |status| status.timeout_ms).into());
             let served = self.last_served(sessions, owner, now);

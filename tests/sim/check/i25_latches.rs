@@ -1,0 +1,69 @@
+//! I25: no client holds a latch by the znode of a session that it has given up, and no older session waits for that.
+//!
+//! Such a client would still hold the latch when that znode has expired and the next client takes over. Neither
+//! promise applies beside ZooKeeper or 0.7.0.
+//!
+//! A session is certainly *older* if each other owner has since been connected to a calm ensemble for a while. One
+//! without a znode in the latch may also wait if the leader has changed since it was opened.
+
+use super::{Check, Observation, View};
+use crate::book::id;
+use crate::heap::{SECOND, Time};
+use std::collections::HashMap;
+
+/// The time in which a leader learns that a connected owner is served, apart from the owner's own interval.
+const MARGIN: Time = 2 * SECOND;
+
+#[derive(Default)]
+pub struct Latches {
+    /// When the client of each session learned of it, and the number of leaders before it asked.
+    opened: HashMap<i64, (Time, usize)>,
+    /// For each connected client of a calm ensemble, by connection, since when that has been so.
+    calm_since: HashMap<u64, Time>,
+    /// The last time at which each session was certainly not doubted.
+    undoubted: HashMap<i64, Time>,
+}
+
+impl Check for Latches {
+    fn number(&self) -> u8 {
+        25
+    }
+
+    fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
+        let is_mixed = || view.shape.zookeepers != 0 || view.book.members.iter().any(|it| it.is_rolled_back);
+        match *seen {
+            Observation::Issued { session, .. } => {
+                self.opened.entry(session).or_insert((view.now, view.book.leaders.len()));
+            }
+            Observation::Role { .. } => self.calm_since.clear(),
+            Observation::Survey(survey) if !survey.is_calm => self.calm_since.clear(),
+            Observation::Survey(survey) => {
+                for client in survey.clients.iter().filter(|client| client.latch.is_some()) {
+                    let Some((session, _)) = client.belief() else { continue };
+                    let since = *self.calm_since.entry(client.wire).or_insert(view.now);
+                    if since + 2 * MARGIN <= view.now && client.last_received > since + MARGIN / 2 {
+                        self.undoubted.insert(session, client.last_received.min(view.now - MARGIN));
+                    }
+                }
+            }
+            Observation::Holds { client, session, znode, owner } if owner != session && !is_mixed() => {
+                return Err(format!(
+                    "client {client} holds the latch by {znode} of its former session {owner:x}"
+                ));
+            }
+            Observation::Waits { who, session, owners } if !is_mixed() => {
+                let (opened, leaders) = self.opened[&session];
+                let is_served_since = |owner| self.undoubted.get(owner).is_some_and(|at| *at > opened);
+                let mut others = owners.iter().filter(|owner| **owner != session).peekable();
+                if others.peek().is_some()
+                    && others.all(is_served_since)
+                    && (owners.contains(&session) || leaders == view.book.leaders.len())
+                {
+                    return Err(format!("the older session {session:x} waits for a latch at {}", id(who)));
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
