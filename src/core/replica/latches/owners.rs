@@ -5,6 +5,7 @@ use super::doubts::Doubt;
 use crate::replica::conn::Conn;
 use crate::replica::session::table::SessionRegistry;
 use crate::replica::shared::Shared;
+use crate::replica::work::AT_ONCE;
 use crate::tree::Tree;
 use crate::types::latch::NewerSessions;
 use crate::types::{Instant, SessionId};
@@ -164,6 +165,9 @@ impl LatchOwners {
 
     /// Keeps only the doubts, which the next leader continues.
     pub(crate) fn role_ended(&mut self) {
-        *self = LatchOwners { epoch: self.epoch, version: self.version, ..LatchOwners::default() };
+        // A learner gets the list of its leader before its role begins, and has yet to forget what that lacks.
+        let next_review = Some(AT_ONCE);
+        *self =
+            LatchOwners { epoch: self.epoch, version: self.version, next_review, ..LatchOwners::default() };
     }
 }
