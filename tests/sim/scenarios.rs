@@ -755,7 +755,7 @@ pub const ALL: &[Scenario] = &[
     row("a multi fails at the overflow of the sequence counter", "sequence-stops-in-multi", &["I15"], 0)
         .shaped(sequence_overflow),
     row("a failed multi applies its first parts", "multi-partial", &["I9", "I12"], 0),
-    row("an impostor on a member's host gets the data", "disowned-learner-served", &["I23"], 0)
+    row("an impostor on a member's host gets the data", "disowned-learner-served", &["I23"], 1)
         .shaped(protections::calm),
     row("a joining server gets the session secret", "secret-sent-to-any-learner", &["I23"], 0)
         .shaped(protections::with_joiners),
@@ -772,9 +772,9 @@ pub const ALL: &[Scenario] = &[
         .shaped(protections::rollback_without_retirement),
     row("a member without the secret expires sessions", "member-without-secret-expires", &["I24"], 0)
         .shaped(protections::member_awaits_secret),
-    row("a learner lists a latch with an abandoned znode", "latch-doubts-unsent", &["I25"], 0)
+    row("a learner lists a latch with an abandoned znode", "latch-doubts-unsent", &["I25"], 6)
         .shaped(protections::latch_in_outage),
-    row("an abandoned attempt to resume ends a doubt", "resume-ends-latch-doubt", &["I25"], 0)
+    row("an abandoned attempt to resume ends a doubt", "resume-ends-latch-doubt", &["I25"], 1)
         .shaped(protections::latch_in_pause),
     row("a dead contender blocks the other clients of a latch", "older-session-waits-for-latch", &["I25"], 0)
         .shaped(protections::contender_dies),

@@ -51,6 +51,9 @@ impl Check for Latches {
                     "client {client} holds the latch by {znode} of its former session {owner:x}"
                 ));
             }
+            Observation::FinalHolders { holders } if holders > 1 && !is_mixed() => {
+                return Err(format!("the latch is left with {holders} holders"));
+            }
             Observation::Waits { who, session, owners } if !is_mixed() => {
                 let (opened, leaders) = self.opened[&session];
                 let is_served_since = |owner| self.undoubted.get(owner).is_some_and(|at| *at > opened);

@@ -183,6 +183,8 @@ pub enum Observation<'a> {
     PasswordRefused { who: MemberIndex, session: i64 },
     /// A client holds the latch in `session`, by a znode that the session `owner` has created.
     Holds { client: usize, session: i64, znode: &'a str, owner: i64 },
+    /// The number of clients that hold the latch long after the faults have ended.
+    FinalHolders { holders: usize },
     /// A member is delaying a listing of the latch, which has znodes of `owners`. This is sampled once per second.
     Waits { who: MemberIndex, session: i64, owners: &'a [i64] },
     /// From now on, no fault of the run justifies a change of role.

@@ -45,7 +45,7 @@ impl World {
         let secret = if self.is_old(who) {
             config.replica.guards_latches = false;
             // With a retired secret that nobody shares, a member issues and accepts only ZooKeeper's passwords.
-            Some(AutomaticSecret { key, stage: SecretStage::Retired })
+            Some(AutomaticSecret::held(key).advanced_to(SecretStage::Retired))
         } else {
             config.entropy = Some(key);
             config.secret_delay = Duration::from_nanos(protections.secret_delay);
@@ -171,16 +171,18 @@ impl World {
         (0..pages.len()).all(is_well) && !self.schedule.iter().any(|fault| fault.is_active(now))
     }
 
-    /// Checks that the ensemble ends up with one secret, and the latch with one holder (I15).
+    /// Checks that the ensemble ends up with one secret, and the latch with one holder.
     pub(super) fn await_protections(&mut self) {
         let Some(protections) = self.plan.shape.protections else { return };
         let timeout = self.plan.shape.session_timeouts.into_iter().max().unwrap_or(0).unsigned_abs();
         let limit = self.heap.now() + protections.secret_delay + 3 * u64::from(timeout) * SECOND / 1000;
-        let unsettled = |world: &World| world.unsettled_secret().or_else(|| world.unsettled_latch());
-        while unsettled(self).is_some() && self.heap.now() < limit {
+        while (self.unsettled_secret().is_some() || self.latch_holders() != 1) && self.heap.now() < limit {
             self.run_until(self.heap.now() + TICK);
         }
-        self.report_stuck(unsettled(self));
+        let holders = self.latch_holders();
+        self.see(&Observation::FinalHolders { holders });
+        let vacancy = (holders == 0).then(|| "the latch has no holder".to_owned());
+        self.report_stuck(self.unsettled_secret().or(vacancy));
     }
 
     fn unsettled_secret(&self) -> Option<String> {
@@ -199,13 +201,10 @@ impl World {
         ))
     }
 
-    fn unsettled_latch(&self) -> Option<String> {
+    fn latch_holders(&self) -> usize {
         let holds = |client: &&Client| {
             client.phase == Phase::Connected && client.latch.as_ref().is_some_and(|it| it.held_by().is_some())
         };
-        let holders = self.clients.iter().filter(holds).count();
-        // ZooKeeper and 0.7.0 do not prevent a second holder.
-        let is_mixed = (0..self.machines.len()).any(|who| self.is_old(who));
-        (holders == 0 || (holders > 1 && !is_mixed)).then(|| format!("the latch has {holders} holders"))
+        self.clients.iter().filter(holds).count()
     }
 }
