@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::common::exit::ExitStatus;
 use crate::common::output::counted;
-use crate::control::reload_socket::{self, ReloadMode, ReloadVerdict};
+use crate::control::reload_socket::{self, ReloadMode, ReloadVerdict, RetirementReply};
 use crate::control::session_secret::RetirementVerdict;
 
 /// The server needs a moment after the time limit of a retirement to collect the result.
@@ -51,8 +51,13 @@ enum ReloadError {
     #[error("process {0} is not an Oxkeeper server; check the process id")]
     OtherProgram(i32),
     #[error(
-        "process {0} has stopped, or is not a server with an automatic session secret; run this on a member with a \
-         release after 0.7.0, if there is one"
+        "process {0} does not accept commands here; if it is an Oxkeeper server in a container or another network \
+         namespace, run this command there, for example with docker exec or nsenter -t {0} -n"
+    )]
+    NotListening(i32),
+    #[error(
+        "process {0} gave no result, as release 0.7.0 does, which has no automatic session secret; run this on a \
+         member with a later release, if there is one"
     )]
     NoRetirement(i32),
     #[error("the server has not answered within {0} s, and may still carry out the request; see its log")]
@@ -94,7 +99,11 @@ impl ReloadArgs {
 
 fn retire(args: &ReloadArgs) -> Result<RetirementVerdict, ReloadError> {
     let request = reload_socket::retire_secret(args.pid, args.timeout);
-    args.send(request, args.timeout + VERDICT_SECONDS)?.ok_or(ReloadError::NoRetirement(args.pid))
+    match args.send(request, args.timeout + VERDICT_SECONDS)? {
+        RetirementReply::Verdict(verdict) => Ok(verdict),
+        RetirementReply::NotListening => Err(ReloadError::NotListening(args.pid)),
+        RetirementReply::Closed => Err(ReloadError::NoRetirement(args.pid)),
+    }
 }
 
 fn ask(args: &ReloadArgs) -> Result<ReloadVerdict, ReloadError> {

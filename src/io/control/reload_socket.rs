@@ -72,6 +72,15 @@ pub enum FactsError {
     Connection(#[from] io::Error),
 }
 
+#[derive(Debug)]
+pub enum RetirementReply {
+    Verdict(RetirementVerdict),
+    /// The process has no socket in this network namespace.
+    NotListening,
+    /// The server has closed the connection, as release 0.7.0 does.
+    Closed,
+}
+
 /// A leading NUL makes the name abstract.
 pub(crate) fn address(pid: i32) -> String {
     format!("\0oxkeeper-reload-{pid}")
@@ -91,10 +100,11 @@ pub async fn facts(pid: i32, query: &FactsQuery) -> Result<ClientFacts, FactsErr
 }
 
 /// Asks the server with this process id to retire the automatic session secret, and to wait at most `seconds` for the
-/// result. Returns `None` if that process does not listen, or does not know the request.
-pub async fn retire_secret(pid: i32, seconds: u64) -> io::Result<Option<RetirementVerdict>> {
-    let Some(stream) = connect(pid).await else { return Ok(None) };
-    ask_if_known(stream, &[&RETIREMENT_REQUEST[..], &seconds.to_be_bytes()].concat()).await
+/// result.
+pub async fn retire_secret(pid: i32, seconds: u64) -> io::Result<RetirementReply> {
+    let Some(stream) = connect(pid).await else { return Ok(RetirementReply::NotListening) };
+    let verdict = ask_if_known(stream, &[&RETIREMENT_REQUEST[..], &seconds.to_be_bytes()].concat()).await?;
+    Ok(verdict.map_or(RetirementReply::Closed, RetirementReply::Verdict))
 }
 
 async fn ask_if_known<T: DeserializeOwned>(stream: UnixStream, request: &[u8]) -> io::Result<Option<T>> {

@@ -190,6 +190,8 @@ fn ensemble_check_asks_for_other_source_addresses_only_for_older_members() {
             output.contains("3 servers with Oxkeeper") && !output.contains("learnerAddresses"),
             "{output}"
         );
+        let (code, output) = retire(group.member(leader).pid().expect("it runs"), "5");
+        assert!(code == 2 && output.contains("another network namespace"), "{output}");
         // This form is for an upgrade, so it takes the members for 0.7.0.
         let (code, output) = on_host(&mut group, leader, &["check", "--learners"]);
         assert_eq!(code, 1, "{output}");
