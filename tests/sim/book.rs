@@ -144,6 +144,10 @@ pub struct Bookkeeping {
     pub resumed_with: BTreeMap<i64, Vec<i64>>,
     /// Whether an operator has asked a member to retire the session secret.
     pub is_secret_retired: bool,
+    /// The ids of the members that have stored a session secret at some time.
+    pub secret_holders: BTreeSet<u64>,
+    /// When the client of each session learned of it, and the number of leaders until then.
+    pub opened: BTreeMap<i64, (Time, usize)>,
 }
 
 impl Bookkeeping {
@@ -156,6 +160,8 @@ impl Bookkeeping {
             ensembles: vec![ensemble],
             resumed_with: BTreeMap::new(),
             is_secret_retired: false,
+            secret_holders: BTreeSet::new(),
+            opened: BTreeMap::new(),
             epoch_end,
         }
     }

@@ -10,13 +10,8 @@ use super::{Check, Observation, View};
 use crate::book::id;
 use oxkeeper_core::session::password;
 use oxkeeper_core::types::SessionId;
-use std::collections::BTreeSet;
 
-#[derive(Default)]
-pub struct SessionSecret {
-    /// The ids of the members that have stored a secret at some time.
-    holders: BTreeSet<u64>,
-}
+pub struct SessionSecret;
 
 impl Check for SessionSecret {
     fn number(&self) -> u8 {
@@ -27,10 +22,9 @@ impl Check for SessionSecret {
         let book = view.book;
         let is_exempt = |who: usize| book.members[who].is_rolled_back && !book.is_secret_retired;
         match *seen {
-            Observation::SecretStored { who } => _ = self.holders.insert(who as u64 + 1),
             Observation::Issued { who, session, password: issued } if SessionId(session).is_protected() => {
-                if !book.ensembles.iter().any(|it| it.members.keys().all(|id| self.holders.contains(id))) {
-                    let holders = &self.holders;
+                let holders = &book.secret_holders;
+                if !book.ensembles.iter().any(|it| it.members.keys().all(|id| holders.contains(id))) {
                     return Err(format!(
                         "{} protects {session:x}, but only {holders:?} have the secret",
                         id(who)

@@ -16,8 +16,6 @@ const MARGIN: Time = 2 * SECOND;
 
 #[derive(Default)]
 pub struct Latches {
-    /// When the client of each session learned of it, and the number of leaders before it asked.
-    opened: HashMap<i64, (Time, usize)>,
     /// For each connected client of a calm ensemble, by connection, since when that has been so.
     calm_since: HashMap<u64, Time>,
     /// The last time at which each session was certainly not doubted.
@@ -32,9 +30,6 @@ impl Check for Latches {
     fn see(&mut self, view: &View<'_>, seen: &Observation<'_>) -> Result<(), String> {
         let is_mixed = || view.shape.zookeepers != 0 || view.book.members.iter().any(|it| it.is_rolled_back);
         match *seen {
-            Observation::Issued { session, .. } => {
-                self.opened.entry(session).or_insert((view.now, view.book.leaders.len()));
-            }
             Observation::Role { .. } => self.calm_since.clear(),
             Observation::Survey(survey) if !survey.is_calm => self.calm_since.clear(),
             Observation::Survey(survey) => {
@@ -55,7 +50,7 @@ impl Check for Latches {
                 return Err(format!("the latch is left with {holders} holders"));
             }
             Observation::Waits { who, session, owners } if !is_mixed() => {
-                let (opened, leaders) = self.opened[&session];
+                let (opened, leaders) = view.book.opened[&session];
                 let is_served_since = |owner| self.undoubted.get(owner).is_some_and(|at| *at > opened);
                 let mut others = owners.iter().filter(|owner| **owner != session).peekable();
                 if others.peek().is_some()

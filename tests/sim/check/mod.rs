@@ -173,8 +173,6 @@ pub enum Observation<'a> {
     Starved { who: MemberIndex, client: usize },
     /// A member is sending a packet to a learner that is not the member `learner`, or that nobody lists.
     SentToOutsider { who: MemberIndex, learner: ServerId, packet: &'a Packet, admits_joiners: bool },
-    /// A member's disk has stored the session secret.
-    SecretStored { who: MemberIndex },
     /// A client has received the password of its session.
     Issued { who: MemberIndex, session: i64, password: &'a [u8] },
     /// A member has answered a connect request with a computed password. `session` is 0 if it has refused it.
@@ -280,7 +278,7 @@ impl Checks {
             Box::new(i21_reads_continue::ReadsContinue::default()),
             Box::new(i22_leader_has_room::LeaderHasRoom::default()),
             Box::new(i23_only_members::OnlyMembers),
-            Box::new(i24_session_secret::SessionSecret::default()),
+            Box::new(i24_session_secret::SessionSecret),
             Box::new(i25_latches::Latches::default()),
         ];
         list.retain(|check| only.is_none_or(|n| n == check.number()) && !off.contains(&check.number()));

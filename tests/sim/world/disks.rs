@@ -218,7 +218,7 @@ impl World {
                 let doubtful = false;
                 self.see(&Observation::Recovered { who, last, least, doubtful, found, differences: 0 });
             }
-            DiskDone::SecretStored(Ok(_)) => self.see(&Observation::SecretStored { who }),
+            DiskDone::SecretStored(Ok(_)) => _ = self.book.secret_holders.insert(who as u64 + 1),
             DiskDone::Settled { last } => {
                 let page = &mut self.book.members[who];
                 let end = count_up_to(&page.log, last.get().0);

@@ -459,6 +459,7 @@ impl World {
             self.clients[number].lose_session();
             return self.drop_connection(number);
         }
+        self.book.opened.entry(session).or_insert((now, self.book.leaders.len()));
         self.see(&Observation::Issued { who, session, password: &answer.password });
         if let Some(body) = self.clients[number].handle_connect(session, &answer.password, now) {
             self.send_client_frame(number, body);
