@@ -40,8 +40,10 @@ const USUAL: Protections = Protections {
 pub fn draw(plan: &mut Plan) {
     let mut rng = SplitMix64::new(plan.seed ^ 0x9207);
     let retires = rng.below(5) == 0 && plan.allowed_disruption > Disruption::Nothing;
+    // The wait must fit into one term, which a short epoch ends after a few seconds.
+    let longest_delay = if plan.shape.epoch_end.is_some() { SECOND } else { 8 * SECOND };
     plan.shape.protections = Some(Protections {
-        secret_delay: rng.below(8 * SECOND),
+        secret_delay: rng.below(longest_delay),
         retires_at: retires.then(|| rng.below(plan.length)),
         admits_joiners: rng.below(8) == 0,
         ..USUAL
