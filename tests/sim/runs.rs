@@ -190,6 +190,18 @@ fn a_pause_of_the_leader_is_no_reason_for_patience() {
     run(&Plan::searched_with_leases(15968)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// Without leases, a replaced leader expires the session of a latch's holder, which its successor has just served.
+#[test]
+fn an_uncommitted_expiry_is_not_reported_to_a_latch_owner() {
+    run(&Plan::searched(216)).unwrap_or_else(|what| panic!("{what}"));
+}
+
+/// A former leader has doubts of its own when it gets the list of its successor.
+#[test]
+fn a_learner_forgets_the_doubts_of_its_earlier_role() {
+    run(&Plan::searched(13)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

@@ -282,7 +282,7 @@ fn resume(
         // after the move.
         disconnect(cx, id, TAKEN_OVER);
     } else {
-        refuse(cx, &conn, id);
+        refuse_ended(cx, &conn, id);
     }
 }
 
@@ -381,7 +381,7 @@ pub(crate) fn revalidated(cx: &mut Context<'_>, applier: &Applier, answer: Reval
     let Some(learner) = cx.role.learner_mut() else { return };
     let Some((conn, timeout_ms)) = learner.pop_revalidation(id) else { return };
     if !answer.valid {
-        return refuse(cx, &conn, id);
+        return refuse_ended(cx, &conn, id);
     }
     if let Some(moved) = answer.moved.filter(|moved| moved.zxid > applier.last())
         && !mutant::on("resumed-read-overtakes")
@@ -417,6 +417,19 @@ fn attach(cx: &mut Context<'_>, conn: Arc<Conn>, session: Arc<Session>, since: Z
     send_response(cx.shared, &conn, id, conn.is_read_only());
     cx.wakeups.add(&conn);
     cx.sessions.set_holder(id, conn, since);
+}
+
+/// Turns away the client of a session that the leader has ended. A latch owner is told so only once its znode is gone.
+/// The leader may have been replaced, and its successor would not doubt an owner that was served a moment ago.
+fn refuse_ended(cx: &mut Context<'_>, conn: &Arc<Conn>, id: SessionId) {
+    if cx.role.serving_epoch().is_some() && cx.shared.store().tree.owns_latch(id) {
+        cx.drop_conn(
+            conn,
+            "its session owns a latch, and its end is not committed yet; the client must try again",
+        );
+    } else {
+        refuse(cx, conn, id);
+    }
 }
 
 /// Tells the client that its session has expired, and closes the connection. An unknown session and a wrong
