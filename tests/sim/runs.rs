@@ -202,6 +202,12 @@ fn a_learner_forgets_the_doubts_of_its_earlier_role() {
     run(&Plan::searched(13)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// Without leases, a follower of a dead leader opens a local session for the client of a latch.
+#[test]
+fn a_local_session_waits_for_a_latch_while_the_leader_is_silent() {
+    run(&Plan::searched(268)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

@@ -21,10 +21,19 @@ use std::time::Duration;
 /// The interval at which the secret is reviewed although nothing has arrived.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 
+/// After this silence of its master, a learner may have missed a doubt. It is below a third of any usual session timeout.
+const DOUBTS_CURRENT: Duration = Duration::from_millis(500);
+
 impl MemberContext {
     /// Looks at a packet before the role does.
     #[inline]
     pub(super) fn observe_packet(&mut self, position: Position, link: LinkId, packet: &Packet, now: Instant) {
+        if position == (Position::Learner { uplink: link })
+            && let Some(master) = &mut self.bulletins.master
+            && master.heard.replace(now).is_none()
+        {
+            self.replica.adopt_doubts(&master.doubts);
+        }
         match packet.kind {
             _ if self.config.entropy.is_none() => {}
             PacketKind::FollowerInfo | PacketKind::ObserverInfo => self.identify_learner(link, packet),
@@ -70,12 +79,18 @@ impl MemberContext {
             }
             Bulletin::Secret { secret, unsettled } => {
                 let master = self.bulletins.master.get_or_insert_default();
+                master.heard = Some(now);
                 master.secret = secret;
                 master.unsettled = unsettled;
                 self.bulletins.has_been_turned_away = false;
                 self.bulletins.review_soon();
             }
-            Bulletin::Doubts(list) => self.replica.adopt_doubts(&list),
+            Bulletin::Doubts(list) => {
+                self.replica.adopt_doubts(&list);
+                if let Some(master) = &mut self.bulletins.master {
+                    master.doubts = list;
+                }
+            }
             Bulletin::WhenServed { asked, owners } => {
                 let ages = self.replica.service_ages(&owners, now);
                 self.pass_up_ages(Position::Learner { uplink }, Some(asked), ages, now);
@@ -134,6 +149,7 @@ impl MemberContext {
         if now >= self.bulletins.next_review {
             self.bulletins.next_review = now + REVIEW_INTERVAL;
             self.review_secret(position, now);
+            self.doubt_while_master_is_silent(now);
         }
         // A leader knows its doubts only once it has applied its history.
         let is_current = self.bulletins.sent_doubts == Some(self.replica.doubts_version());
@@ -143,6 +159,18 @@ impl MemberContext {
         let owners = self.replica.take_latch_question();
         if !owners.is_empty() {
             self.ask_learners(now, owners);
+        }
+    }
+
+    /// A local session opens without the leader, which may have been unable to send its doubts. Those of this member
+    /// delay only such sessions.
+    #[inline]
+    pub(super) fn doubt_while_master_is_silent(&mut self, now: Instant) {
+        if self.config.replica.local_sessions
+            && let Some(master) = &mut self.bulletins.master
+            && master.heard.take_if(|heard| now.since(*heard) >= DOUBTS_CURRENT).is_some()
+        {
+            self.replica.doubt_all_owners(master.doubts.clone());
         }
     }
 

@@ -1,7 +1,7 @@
 //! What a member remembers about the exchange of bulletins.
 
 use crate::disk::Durable;
-use crate::peer_proto::Bulletin;
+use crate::peer_proto::{Bulletin, DoubtList};
 use crate::types::session_secret::{AutomaticSecret, SecretSupport};
 use crate::types::{Instant, LinkId, ServerId};
 use std::collections::BTreeMap;
@@ -32,6 +32,9 @@ pub(super) struct MasterLink {
     pub(super) secret: Option<AutomaticSecret>,
     pub(super) unsettled: Vec<ServerId>,
     pub(super) sent_support: Option<Bulletin>,
+    pub(super) doubts: DoubtList,
+    /// When the latest packet arrived. It is `None` while this learner doubts all owners instead of `doubts`.
+    pub(super) heard: Option<Instant>,
 }
 
 /// The state of the exchange in the current role.

@@ -36,7 +36,9 @@ use super::timing::{Timing, stranded_timeout};
 use super::transfer::TransferRequest;
 use crate::lineage::Doubt;
 use crate::peer_proto::{Packet, PacketKind};
-use crate::replica::{Conn, Connectivity, Contact, DiskOp, Observe, Replica, Request, Shared, StorageState};
+use crate::replica::{
+    Conn, Connectivity, Contact, DiskOp, Input, Observe, Replica, Request, Shared, StorageState,
+};
 use crate::types::random::SplitMix64;
 use crate::types::{Instant, LinkId, Now, Rule, ServerId, ServerRole, Zxid};
 #[cfg(test)]
@@ -168,6 +170,9 @@ impl Member {
 
     /// Handles one input.
     pub fn handle(&mut self, input: MemberInput, now: Now) {
+        if matches!(input, MemberInput::Client(Input::Connect { .. })) {
+            self.cx.doubt_while_master_is_silent(now.mono);
+        }
         self.check_confirmation(now);
         match input {
             MemberInput::Client(input) => match &mut self.phase {

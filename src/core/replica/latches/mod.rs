@@ -12,7 +12,7 @@ mod owners;
 mod parked;
 
 pub(super) use doubts::Doubts;
-pub(super) use owners::LatchOwners;
+pub(super) use owners::{LatchOwners, OWNERS_AT_ONCE};
 pub(super) use parked::{ParkedRequests, ParkedTotals};
 
 use std::time::Duration;

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Maximum number of owners that are doubted, or asked about, at one time. It keeps a bulletin within a packet.
-const OWNERS_AT_ONCE: usize = 4096;
+pub(crate) const OWNERS_AT_ONCE: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct LatchOwners {

@@ -5,9 +5,12 @@ use super::{Parts, Replica};
 use crate::peer_proto::DoubtList;
 use crate::replica::conn::ConnPhase;
 use crate::replica::input::Input;
+use crate::replica::latches::OWNERS_AT_ONCE;
 use crate::replica::propose::Deferred;
 use crate::replica::work::AT_ONCE;
+use crate::types::latch::NewerSessions;
 use crate::types::{Instant, Now, SessionId, Zxid};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The pace at which connections are closed after the secret has been retired, which is 1,000 per second.
@@ -59,6 +62,17 @@ impl Replica {
         self.latch_owners.epoch = list.epoch;
         self.latch_owners.version += 1;
         self.latch_owners.next_review = Some(AT_ONCE);
+    }
+
+    /// Takes over `list`, and also doubts the other owners, without counting any global session as newer.
+    pub(crate) fn doubt_all_owners(&mut self, mut list: DoubtList) {
+        let listed: BTreeSet<SessionId> = list.owners.iter().map(|(owner, _)| *owner).collect();
+        let store = self.shared.store();
+        let others = store.tree.latch_owners().filter(|owner| !listed.contains(owner));
+        let room = OWNERS_AT_ONCE.saturating_sub(listed.len());
+        list.owners.extend(others.take(room).map(|owner| (owner, NewerSessions::default())));
+        drop(store);
+        self.adopt_doubts(&list);
     }
 
     /// Takes the owners about which this leader wants to ask its learners.
