@@ -18,10 +18,13 @@ use crate::support::skip::Missing;
 use crate::support::{Kind, java, repository, skip};
 
 /// The problems that no row can produce, with the reason.
-const WITHOUT_ROW: [(&str, &str); 3] = [
+const WITHOUT_ROW: [(&str, &str); 6] = [
     ("storage_failed", "the server exits at once, and is then a member that is down"),
     ("replay_cache_full", "it takes 3.5 million authentications within ten minutes"),
     ("lagging", "it lasts only while the load exceeds one member's processor, which no test can hold steady"),
+    ("learner_refused", "it takes a server that is not a member; see tests/process/ensemble/protections"),
+    ("learner_irregular", "it takes a server that is not a member; see tests/process/ensemble/protections"),
+    ("secret_unsupported", "it takes a member that has gone back; see tests/process/ensemble/protections"),
 ];
 
 fn prerequisites() -> Result<(), Missing> {
