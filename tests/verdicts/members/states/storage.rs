@@ -55,7 +55,11 @@ fn of_files() -> Vec<State> {
         healthy("purged logs, and a gap from a snapshot", purge_while_away).settings("snapCount=10"),
         fault(
             "a lost data directory",
-            |lab| fs::remove_dir_all(with_open_log(lab).file(SUBJECT, "data")).unwrap(),
+            |lab| {
+                // The server can create a file while the directory is being emptied.
+                let data = with_open_log(lab).file(SUBJECT, "data");
+                eventually("the removal", || fs::remove_dir_all(&data).is_ok());
+            },
             start_empty,
         )
         .reports("data_missing")
