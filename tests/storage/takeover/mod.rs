@@ -18,8 +18,10 @@ use oxkeeper::os::disk::RealDisk;
 use oxkeeper_core::disk_worker;
 use oxkeeper_core::storage::{Dirs, StorageRules};
 use oxkeeper_core::tree::TreeConfig;
+use oxkeeper_core::types::SessionId;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 use support::dirs::copy_into;
 use support::server::{Kind, Server, Spec};
 use workload::{OperationSet, Session};
@@ -99,10 +101,23 @@ fn take_turn(
     held.log_in();
     held.make_ephemerals(seed);
     session.churn(&mut Rng::new(seed), 900, stage);
-    let carried = ExpectedState { view: session.view(), holder: (held.id(), held.password()) };
+    let view = session.view();
+    if kind == Kind::Oxkeeper && SessionId(held.id()).is_protected() {
+        retire_secret(&mut server);
+        held = Session::resume(server.port(), held.id(), held.password());
+    }
+    let carried = ExpectedState { view, holder: (held.id(), held.password()) };
     // Kill the server while its sessions are open, so that it cannot shut down cleanly.
     server.kill();
     carried
+}
+
+/// ZooKeeper accepts the password of a session that Oxkeeper has opened only after this, and after a reconnect.
+fn retire_secret(server: &mut Server) {
+    let pid = server.process().pid().to_string();
+    let command = support::ox::command(&["reload", "--retire-secret", "--timeout", "5", "--pid", &pid]);
+    let (status, output) = support::process::run(command, None, Duration::from_secs(60)).expect("an end");
+    assert!(status.success(), "{output}");
 }
 
 fn take_turns(first: Kind, kinds: &[Kind], stage: OperationSet) {
