@@ -195,6 +195,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("silent-vote-awaited", "the election waits for the vote of the silent leader"),
     ("silent-quorum-awaited", "a leader that hears no quorum leads for syncLimit"),
     ("one-silent-follower-deposes", "one silent follower deposes the leader"),
+    ("old-sign-of-life-ends-silence", "a leader forgets a silence when a single follower returns"),
     ("own-pause-is-silence", "a member takes its own pause for the silence of others"),
     ("frozen-winner-stays", "an elected leader with a frozen disk is awaited for initLimit"),
     ("frozen-leader-stays", "a leader with a frozen disk keeps leading"),

@@ -36,10 +36,21 @@ impl SilenceTimer {
         SilenceTimer { heard: now, checked: now, strikes: 0 }
     }
 
-    /// Records a sign of life, unless a later one is known.
-    pub(crate) fn heard(&mut self, at: Instant) {
-        if at > self.heard {
-            *self = SilenceTimer::new(at);
+    /// Records a sign of life, unless a later one is known. The intervals that have ended since `at` still count.
+    ///
+    /// `at` can be old. A leader has last heard a quorum when it heard the slowest member of one, so the return of a
+    /// single follower can advance that time by a millisecond, although the quorum is still silent.
+    pub(crate) fn heard(&mut self, at: Instant, limit: Duration) {
+        if at <= self.heard {
+            return;
+        }
+        self.heard = at;
+        let interval = limit / STRIKES;
+        let ended = self.checked.since(at).div_duration_f64(interval) as u32;
+        let ended = if mutant::on("old-sign-of-life-ends-silence") { 0 } else { ended };
+        if ended <= self.strikes {
+            self.strikes = ended;
+            self.checked = at + interval * ended;
         }
     }
 
@@ -88,9 +99,21 @@ mod tests {
     fn the_limit_counts_from_the_latest_sign_of_life() {
         let mut timer = SilenceTimer::new(Instant::from_millis(0));
         timer.check(LIMIT, Instant::from_millis(250));
-        timer.heard(Instant::from_millis(300));
-        timer.heard(Instant::from_millis(100));
+        timer.heard(Instant::from_millis(300), LIMIT);
+        timer.heard(Instant::from_millis(100), LIMIT);
         assert_eq!(expiry(&mut timer), Instant::from_millis(1300));
+    }
+
+    #[test]
+    fn an_old_sign_of_life_does_not_end_the_silence() {
+        mutant::assert_detects(&["old-sign-of-life-ends-silence"], || {
+            let mut timer = SilenceTimer::new(Instant::from_millis(0));
+            (1..=6).for_each(|n| timer.check(LIMIT, Instant::from_millis(n * 250)));
+            timer.heard(Instant::from_millis(1), LIMIT);
+            assert!(timer.has_lasted(1));
+            timer.heard(Instant::from_millis(900), LIMIT);
+            assert_eq!(expiry(&mut timer), Instant::from_millis(1900));
+        });
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl PreVote {
             return;
         };
         self.limit = limit;
-        heard.into_iter().for_each(|at| self.timer.heard(at));
+        heard.into_iter().for_each(|at| self.timer.heard(at, limit));
         let has_interval_ended = view.now >= self.timer.due(limit);
         self.timer.check(limit, view.now);
         if view.is_serving() {
