@@ -64,6 +64,17 @@ fn the_longer_history_notices_a_writer_that_started_no_span() {
 }
 
 #[test]
+fn dates_show_another_writer_only_if_the_clock_was_not_set_back() {
+    crate::types::mutant::assert_detects(&["clock-set-back-shows-other-writer"], || {
+        let dated = |epoch, counter, time| (Zxid::new(epoch, counter), Fingerprint { time, hash: 0 });
+        let leader = track(&[dated(1, 1, 100), dated(2, 1, 200)]);
+        let ending_at = |time| track(&[dated(1, 1, 100), dated(2, 7, time)]);
+        assert!(ending_at(150).predates(leader.lineage()));
+        assert!(!ending_at(50).predates(leader.lineage()));
+    });
+}
+
+#[test]
 fn higher_zxids_do_not_hide_a_missing_commit() {
     let own = all_committed(&track(&log(1, &[20])));
     assert!(all_committed(&track(&log(1, &[19, 5, 5]))).would_erase(&own));

@@ -31,6 +31,8 @@ pub struct LineageTracker {
     /// The transaction before the log segment that leads up to the snapshot, if that segment begins within an epoch.
     covered_base: Option<Zxid>,
     seen: SeenChanges,
+    /// Whether the last transaction that was appended or replayed is dated before an earlier one.
+    was_clock_set_back: bool,
 }
 
 /// The changes that znodes or transactions have shown. Unlike [`Lineage::last_change`], which is only an upper
@@ -143,6 +145,9 @@ impl LineageTracker {
     /// that clock was set back by more than the rest of the history took. This shows different writers even if the local
     /// history has only a snapshot, which has no fingerprints.
     pub(super) fn predates(&self, other: &Lineage) -> bool {
+        if self.was_clock_set_back && !mutant::on("clock-set-back-shows-other-writer") {
+            return false;
+        }
         let SeenChanges { latest, earlier, earliest, newest_time } = self.seen;
         let has_change_in =
             |epoch| [latest, earlier, earliest].into_iter().flatten().any(|zxid| zxid.epoch() == epoch);
@@ -195,6 +200,7 @@ impl LineageTracker {
             self.change = Some((zxid, fingerprint.hash));
             self.seen.record(zxid, fingerprint.time);
         }
+        self.was_clock_set_back = fingerprint.time < self.seen.newest_time;
         self.seen.newest_time = self.seen.newest_time.max(fingerprint.time);
         if zxid.0 != self.lineage.last().0.wrapping_add(1) {
             self.recent.clear();

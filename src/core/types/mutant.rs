@@ -159,6 +159,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("outnumbered-member-votes", "a member votes although it cannot reach a quorum without its rivals"),
     ("refusing-member-votes", "a member votes after it has refused a leader"),
     ("damaged-files-uncompared", "a member with damaged files follows any leader"),
+    ("clock-set-back-shows-other-writer", "a clock that was set back causes a last copy"),
     ("missing-data-unnoticed", "files without a record of commits are replaced like any others"),
     ("minority-restore-wins", "a member that lags votes for one that was restored alone"),
     ("unidentified-history-stands", "a member stands with files that the others cannot compare with theirs"),
