@@ -310,7 +310,8 @@ impl SessionTracker {
         let mut start = self.outages.timeout_start(session.heard, session.heard.max(active + timeout), now);
         Rule::OutageExtendsSession.mark_if(start > session.heard);
         if !mutant::on("silent-learner-unawaited") {
-            start = start.max(self.reports.timeout_start(session.heard, timeout));
+            let heard = if mutant::on("pause-reopens-report-gap") { session.heard } else { active };
+            start = start.max(self.reports.timeout_start(heard, timeout));
         }
         let may_be_stranded = self.is_unheard(id);
         Rule::StrandedLearnerExtendsSession.mark_if(may_be_stranded && self.stranded_until > start);

@@ -44,6 +44,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("policy-ignores-events", "policies are not applied to watch events"),
     ("policy-ignores-quotas", "a policy does not protect the quota of its subtree"),
     ("quota-ignored", "hard quotas are not enforced"),
+    ("pause-reopens-report-gap", "after a pause, a learner that rejoins extends a dead session"),
     ("pause-expires", "a pause of the server counts as silence of its clients"),
     ("ephemeral-stays", "closing a session leaves its ephemerals"),
     ("session-forgotten", "recovery forgets the sessions of the log"),

@@ -56,6 +56,20 @@ fn a_pause_of_the_server_expires_no_session() {
 }
 
 #[test]
+fn a_learner_that_rejoins_after_a_pause_of_the_server_does_not_extend_a_dead_session() {
+    mutant::assert_detects(&["pause-reopens-report-gap"], || {
+        let mut t = tracker();
+        t.track(SessionId(1), 10_000, at(0));
+        run_to(&mut t, 1000);
+        assert_eq!(t.expire(at(100_000), usize::MAX), vec![]);
+        for complete_until in [Some(at(104_000)), None, Some(at(104_001))] {
+            t.record_report(ServerId(2), LearnerReport { complete_until, answered: at(104_000) });
+        }
+        assert_eq!(run_to(&mut t, 120_000), vec![(111_000, SessionId(1))]);
+    });
+}
+
+#[test]
 fn many_sessions_expire_in_consecutive_batches() {
     let mut t = tracker();
     let ids: Vec<_> = (1..=10).map(SessionId).collect();
