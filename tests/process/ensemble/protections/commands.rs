@@ -90,6 +90,7 @@ fn ensemble_status_names_a_refused_learner_and_stays_healthy() {
 
         configure(&group, leader, 4)?;
         wait_for_status(&mut group, follower, 3, "receives the data, but is not a member");
+        assert!(group.member(leader).ask("hlth")?.contains("learner_irregular\tadvisory"));
         Ok(())
     });
 }
