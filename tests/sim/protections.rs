@@ -4,6 +4,7 @@
 use crate::faults::FaultKind;
 use crate::heap::{MS, SECOND, Time};
 use crate::last_copy::run_each;
+use crate::leases::Leases;
 use crate::net::MemberIndex;
 use crate::plan::{Disruption, Expect, Plan, Ticks};
 use crate::silence::{AT, add, healthy, isolate};
@@ -172,6 +173,15 @@ pub fn latch_in_pause(plan: &mut Plan) {
     (0..3).for_each(|who| add(plan, AT, lasts, FaultKind::Pause { who }));
 }
 
+/// Like [`latch_in_pause`], but only the leader is paused. Nobody replaces it, and the others open local sessions.
+pub fn latch_under_paused_leader(plan: &mut Plan) {
+    let leader = contended(plan);
+    plan.shape.local_sessions = true;
+    plan.shape.leases = Leases::Off;
+    plan.shape.network_delay = 5 * MS;
+    add(plan, AT, (18 + plan.seed * 5 % 8) * SECOND, FaultKind::Pause { who: leader });
+}
+
 /// Like [`latch_in_outage`], but no member is left that knows the doubts.
 fn latch_in_power_cut(plan: &mut Plan) {
     contended(plan);
@@ -198,5 +208,11 @@ fn the_secret_spreads_and_retires_without_losing_a_session() {
 
 #[test]
 fn a_latch_has_one_holder_after_an_outage() {
-    run_each(&[latch_in_outage, latch_in_pause, latch_in_power_cut, contender_dies]);
+    run_each(&[
+        latch_in_outage,
+        latch_in_pause,
+        latch_under_paused_leader,
+        latch_in_power_cut,
+        contender_dies,
+    ]);
 }

@@ -776,6 +776,13 @@ pub const ALL: &[Scenario] = &[
         .shaped(protections::latch_in_outage),
     row("an abandoned attempt to resume ends a doubt", "resume-ends-latch-doubt", &["I25"], 1)
         .shaped(protections::latch_in_pause),
+    row(
+        "a local session lists a latch before the doubts arrive",
+        "first-packet-ends-own-doubts",
+        &["I25"],
+        8,
+    )
+    .shaped(protections::latch_under_paused_leader),
     row("a dead contender blocks the other clients of a latch", "older-session-waits-for-latch", &["I25"], 0)
         .shaped(protections::contender_dies),
 ];

@@ -21,6 +21,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("secret-ignores-older-member", "the secret stays in use beside ZooKeeper or an earlier release"),
     ("member-without-secret-expires", "a member that awaits the secret tells clients that they have expired"),
     ("computed-password-accepted", "ZooKeeper's password resumes a protected session"),
+    ("first-packet-ends-own-doubts", "a learner relies on its master's doubts as soon as a silence ends"),
     ("latch-listed-at-once", "a new session lists a latch although an owner is doubted"),
     ("latch-doubts-unsent", "learners are not sent the doubts about latch owners"),
     ("older-session-waits-for-latch", "every session's listing waits for a doubted latch owner"),

@@ -4,7 +4,8 @@
 //! promise applies beside ZooKeeper or 0.7.0.
 //!
 //! A session is certainly *older* if each other owner has since been connected to a calm ensemble for a while. One
-//! without a znode in the latch may also wait if the leader has changed since it was opened.
+//! without a znode in the latch may also wait if the leader has changed since it was opened, or if sessions are local
+//! at first, because the leader then sees them in the order of their upgrades.
 
 use super::{Check, Observation, View};
 use crate::book::id;
@@ -53,9 +54,10 @@ impl Check for Latches {
                 let (opened, leaders) = view.book.opened[&session];
                 let is_served_since = |owner| self.undoubted.get(owner).is_some_and(|at| *at > opened);
                 let mut others = owners.iter().filter(|owner| **owner != session).peekable();
+                let is_age_known = leaders == view.book.leaders.len() && !view.shape.local_sessions;
                 if others.peek().is_some()
                     && others.all(is_served_since)
-                    && (owners.contains(&session) || leaders == view.book.leaders.len())
+                    && (owners.contains(&session) || is_age_known)
                 {
                     return Err(format!("the older session {session:x} waits for a latch at {}", id(who)));
                 }

@@ -15,24 +15,22 @@ use super::context::MemberContext;
 use super::io::MemberOutput;
 use crate::peer_proto::{Bulletin, DoubtList, LearnerInfo, LinkToken, Packet, PacketKind, Touch};
 use crate::types::{Instant, LinkId, SessionId, mutant};
-use state::Position;
+use state::{DoubtCurrency, Position};
 use std::time::Duration;
 
 /// The interval at which the secret is reviewed although nothing has arrived.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 
-/// After this silence of its master, a learner may have missed a doubt. It is below a third of any usual session timeout.
+/// After this silence of its master, a learner may have missed a doubt, and after as much contact it has caught up. It is
+/// below a third of any usual session timeout.
 const DOUBTS_CURRENT: Duration = Duration::from_millis(500);
 
 impl MemberContext {
     /// Looks at a packet before the role does.
     #[inline]
     pub(super) fn observe_packet(&mut self, position: Position, link: LinkId, packet: &Packet, now: Instant) {
-        if position == (Position::Learner { uplink: link })
-            && let Some(master) = &mut self.bulletins.master
-            && master.heard.replace(now).is_none()
-        {
-            self.replica.adopt_doubts(&master.doubts);
+        if position == (Position::Learner { uplink: link }) {
+            self.record_master_heard(now);
         }
         match packet.kind {
             _ if self.config.entropy.is_none() => {}
@@ -46,6 +44,23 @@ impl MemberContext {
                 (_, Some(bulletin)) => self.handle_learner_bulletin(position, link, bulletin, now),
             },
             _ => {}
+        }
+    }
+
+    #[inline]
+    fn record_master_heard(&mut self, now: Instant) {
+        let Some(master) = &mut self.bulletins.master else { return };
+        master.heard = now;
+        match master.currency {
+            DoubtCurrency::MasterSilent if !mutant::on("first-packet-ends-own-doubts") => {
+                master.currency = DoubtCurrency::ResumedAt(now);
+            }
+            DoubtCurrency::ResumedAt(at) if now.since(at) < DOUBTS_CURRENT => {}
+            DoubtCurrency::MasterSilent | DoubtCurrency::ResumedAt(_) => {
+                master.currency = DoubtCurrency::Current;
+                self.replica.adopt_doubts(&master.doubts);
+            }
+            DoubtCurrency::Current => {}
         }
     }
 
@@ -79,14 +94,17 @@ impl MemberContext {
             }
             Bulletin::Secret { secret, unsettled } => {
                 let master = self.bulletins.master.get_or_insert_default();
-                master.heard = Some(now);
+                master.heard = now;
                 master.secret = secret;
                 master.unsettled = unsettled;
                 self.bulletins.has_been_turned_away = false;
                 self.bulletins.review_soon();
             }
             Bulletin::Doubts(list) => {
-                self.replica.adopt_doubts(&list);
+                match self.bulletins.master.as_ref().map(|master| master.currency).unwrap_or_default() {
+                    DoubtCurrency::Current => self.replica.adopt_doubts(&list),
+                    _ => self.replica.doubt_all_owners(list.clone()),
+                }
                 if let Some(master) = &mut self.bulletins.master {
                     master.doubts = list;
                 }
@@ -168,8 +186,10 @@ impl MemberContext {
     pub(super) fn doubt_while_master_is_silent(&mut self, now: Instant) {
         if self.config.replica.local_sessions
             && let Some(master) = &mut self.bulletins.master
-            && master.heard.take_if(|heard| now.since(*heard) >= DOUBTS_CURRENT).is_some()
+            && master.currency != DoubtCurrency::MasterSilent
+            && now.since(master.heard) >= DOUBTS_CURRENT
         {
+            master.currency = DoubtCurrency::MasterSilent;
             self.replica.doubt_all_owners(master.doubts.clone());
         }
     }

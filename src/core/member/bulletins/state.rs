@@ -33,8 +33,19 @@ pub(super) struct MasterLink {
     pub(super) unsettled: Vec<ServerId>,
     pub(super) sent_support: Option<Bulletin>,
     pub(super) doubts: DoubtList,
-    /// When the latest packet arrived. It is `None` while this learner doubts all owners instead of `doubts`.
-    pub(super) heard: Option<Instant>,
+    /// When the latest packet arrived.
+    pub(super) heard: Instant,
+    pub(super) currency: DoubtCurrency,
+}
+
+/// Whether a learner can rely on its master's doubts. Until it can, it doubts all owners itself.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum DoubtCurrency {
+    #[default]
+    Current,
+    MasterSilent,
+    /// The first packets after a silence may be old, and the doubts that it has caused come after them.
+    ResumedAt(Instant),
 }
 
 /// The state of the exchange in the current role.

@@ -98,10 +98,13 @@ impl Doubts {
                 _ => None,
             })
         };
-        let takes_part = owners().any(|owner| owner == session.id);
+        // A session with a znode of its own does not take another for its own.
+        if owners().any(|owner| owner == session.id) && !mutant::on("older-session-waits-for-latch") {
+            return false;
+        }
         let is_newer = |doubt: &Doubt| {
             (session.is_local() && session.id.untagged().follows(doubt.first_local.untagged()))
-                || doubt.newer.contains(session.id).unwrap_or(!takes_part)
+                || doubt.newer.contains(session.id).unwrap_or(true)
                 || mutant::on("older-session-waits-for-latch")
         };
         let by_owner = self.by_owner.read();
