@@ -57,6 +57,13 @@ impl Run {
 
     fn apply(&mut self, action: Action) -> Result<()> {
         match action {
+            // Oxkeeper founds an ensemble with all voters, so the highest id leads. ZooKeeper must begin with the same
+            // leader, or stopping a member would start a new epoch in only one of the two runs.
+            Action::Start(members) if self.step == 0 && self.product == Product::Java => {
+                let mut descending = members.to_vec();
+                descending.sort_unstable_by(|a, b| b.cmp(a));
+                self.site.start(&descending, self.product)?;
+            }
             Action::Start(members) => self.site.start(members, self.product)?,
             Action::StartJava(members) => self.site.start(members, Product::Java)?,
             Action::Stop(members) => self.site.stop(members, Signal::TERM),
