@@ -6,7 +6,7 @@
 //! every configuration that may be in effect.
 //!
 //! No inquiry shows that only a candidate's quorum port is unreachable. Several candidates may then have to fail, each
-//! with twice the patience of the one before, so the bound is doubled.
+//! with twice the patience of the one before, so the bound is doubled. The members keep that patience until they serve.
 //!
 //! ZooKeeper leaves a role only after `syncLimit` or `initLimit`, and so do its learners. If the majority needs a
 //! member in such a role, these limits are added to the bound. A connection to ZooKeeper is not renewed after a
@@ -34,6 +34,8 @@ pub struct LeaderInTime {
     connected_at: Time,
     /// When TCP has resumed all connections after the last time without a connected majority.
     resumed_at: Time,
+    /// Whether a quorum port has been unreachable since a leader last had a majority.
+    had_deaf_candidates: bool,
 }
 
 impl Check for LeaderInTime {
@@ -54,8 +56,12 @@ impl Check for LeaderInTime {
         } else if view.shape.tcp_backoff {
             self.resumed_at = view.now + (view.now - self.connected_at);
         }
-        let Some(bound) = survey.leader_within.filter(|_| !has_changed && !has_working_leader(view, survey))
-        else {
+        let is_led = has_working_leader(view, survey);
+        let is_deaf =
+            |a, b| survey.net.connects(a, b, Port::Election) && !survey.net.connects(a, b, Port::Quorum);
+        let has_deaf_candidates = all().any(|a| all().any(|b| is_deaf(a, b)));
+        self.had_deaf_candidates = !is_led && (self.had_deaf_candidates || has_deaf_candidates);
+        let Some(bound) = survey.leader_within.filter(|_| !has_changed && !is_led) else {
             self.since = view.now;
             return Ok(());
         };
@@ -69,10 +75,7 @@ impl Check for LeaderInTime {
         }
         let ticks = view.shape.ticks;
         let start = self.delayed_until.clamp(self.since, self.since + ticks.sync_time() + ticks.init_time());
-        let is_deaf =
-            |a, b| survey.net.connects(a, b, Port::Election) && !survey.net.connects(a, b, Port::Quorum);
-        let has_deaf_candidates = all().any(|a| all().any(|b| is_deaf(a, b)));
-        if view.now > start + if has_deaf_candidates { 2 * bound } else { bound } {
+        if view.now > start + if self.had_deaf_candidates { 2 * bound } else { bound } {
             return Err(format!(
                 "a connected majority has had no leader for {} s",
                 (view.now - self.since) / SECOND
