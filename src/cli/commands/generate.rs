@@ -43,8 +43,7 @@ pub(crate) fn run(args: &GenerateArgs, command: Command) -> ExitStatus {
     let done = match &args.what {
         GenerateCommand::Man { directory } => write_man_pages(command, directory),
         GenerateCommand::Completions { shell, directory } => {
-            let mut command = command;
-            generate_to(*shell, &mut command, "oxkeeper", directory).map(drop)
+            generate_to(*shell, &mut without_hidden(&command), "oxkeeper", directory).map(drop)
         }
     };
     match done {
@@ -54,6 +53,12 @@ pub(crate) fn run(args: &GenerateArgs, command: Command) -> ExitStatus {
             ExitStatus::Failure
         }
     }
+}
+
+/// The generators of completions would also offer the hidden commands.
+fn without_hidden(command: &Command) -> Command {
+    let visible = command.get_subcommands().filter(|part| !part.is_hide_set()).cloned();
+    Command::new("oxkeeper").version(env!("CARGO_PKG_VERSION")).subcommands(visible)
 }
 
 /// Writes the main man page, and one page for each subcommand that is not hidden.
@@ -80,4 +85,20 @@ fn write_man_page(command: Command, directory: &Path, name: &str) -> io::Result<
     let mut text = Vec::new();
     man.render(&mut text)?;
     fs::write(directory.join(format!("{name}.1")), text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn completions_offer_no_hidden_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let what = GenerateCommand::Completions { shell: Shell::Bash, directory: folder.path().to_owned() };
+        let command =
+            Command::new("oxkeeper").subcommands([Command::new("status"), Command::new("decide").hide(true)]);
+        assert_eq!(run(&GenerateArgs { what }, command), ExitStatus::Success);
+        let script = fs::read_to_string(folder.path().join("oxkeeper.bash")).unwrap();
+        assert!(script.contains("status") && !script.contains("decide"));
+    }
 }
