@@ -20,7 +20,7 @@ use crate::common::exit::ExitStatus;
 use crate::common::output::counted;
 use crate::config::quorum::{Ensemble, MemberKind};
 use crate::control::learners::IrregularLearner;
-use crate::control::problem::Impact;
+use crate::control::problem::{Impact, ProblemKind};
 use crate::control::turned_away::RecentCounts;
 use crate::ensemble::connection::probe::{ProbeFailure, ProbeResult};
 use crate::ensemble::connection::survey::MemberSource;
@@ -99,6 +99,10 @@ pub(crate) struct ReportedHealth {
     pub problems: Vec<String>,
     /// Advisory problems, which do not make the member unhealthy.
     pub warnings: Vec<String>,
+    /// The kinds of the `problems` that the member reports about itself.
+    pub problem_kinds: Vec<&'static str>,
+    /// The same for the `warnings`.
+    pub warning_kinds: Vec<&'static str>,
     /// These are not among the `warnings`, because any client can cause them, and scripts may act on those.
     #[serde(skip_serializing_if = "RecentCounts::is_empty")]
     pub turned_away: RecentCounts,
@@ -147,6 +151,7 @@ impl EnsembleHealth {
             member
                 .warnings
                 .extend(member.problems.drain(..).map(|problem| format!("being added: {problem}")));
+            member.warning_kinds.append(&mut member.problem_kinds);
         }
         self.healthy =
             self.problems.is_empty() && self.members.iter().all(|member| member.problems.is_empty());
@@ -239,6 +244,8 @@ impl<'a> Assessment<'a> {
                 znodes: None,
                 problems: vec![problem],
                 warnings: Vec::new(),
+                problem_kinds: Vec::new(),
+                warning_kinds: Vec::new(),
                 turned_away: RecentCounts::default(),
                 learners: Vec::new(),
             };
@@ -267,6 +274,8 @@ impl<'a> Assessment<'a> {
             znodes: probe.srvr.get("Node count").and_then(|count| count.parse().ok()),
             problems,
             warnings,
+            problem_kinds: self.kinds(id, |impact| impact != Impact::Advisory),
+            warning_kinds: self.kinds(id, |impact| impact == Impact::Advisory),
             turned_away: own.map(|own| own.turned_away.clone()).unwrap_or_default(),
             learners: own.map(|own| own.learners.clone()).unwrap_or_default(),
         }
@@ -276,6 +285,13 @@ impl<'a> Assessment<'a> {
     fn reported(&self, id: u64, impacts: &[Impact]) -> Vec<String> {
         let all = self.survey.reported.get(&id).into_iter().flat_map(|report| &report.problems);
         all.filter(|problem| impacts.contains(&problem.impact)).map(|problem| problem.text.clone()).collect()
+    }
+
+    fn kinds(&self, id: u64, is_selected: fn(Impact) -> bool) -> Vec<&'static str> {
+        let all = self.survey.reported.get(&id).into_iter().flat_map(|report| &report.problems);
+        let kinds: BTreeSet<ProblemKind> =
+            all.filter(|problem| is_selected(problem.impact)).filter_map(|problem| problem.kind).collect();
+        kinds.into_iter().map(ProblemKind::name).collect()
     }
 
     fn leader_zxid(&self) -> Option<Zxid> {
