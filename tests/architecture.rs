@@ -100,7 +100,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 const CYCLIC: &[&str] = &["core/proto", "core/tree", "core/zab", "core/limits", "io/limits"];
 
 /// The commands whose job includes running others.
-const COMBINING_COMMANDS: &[&str] = &["serve", "container", "report"];
+const COMBINING_COMMANDS: &[&str] = &["serve", "container", "report", "decide"];
 
 /// The submodules of `server`. Each may import only from those before it.
 const SERVER_PARTS: &[&str] = &[

@@ -108,6 +108,8 @@ enum Command {
   oxkeeper container
   oxkeeper container zkServer.sh status")]
     Container(RawArgs),
+    #[command(hide = true)]
+    Decide(Box<commands::decide::DecideArgs>),
     Diff(Box<diff::DiffArgs>),
     Doctor(Box<doctor::DoctorArgs>),
     Du(Box<du::DuArgs>),
@@ -178,6 +180,7 @@ impl Command {
             Command::Backup(args) => commands::backup::run(args),
             Command::Check(args) => check::run(args),
             Command::Container(raw) => container::run(&raw.words),
+            Command::Decide(args) => commands::decide::run(args),
             Command::Diff(args) => diff::run(args),
             Command::Doctor(args) => doctor::run(args),
             Command::Du(args) => du::run(args),

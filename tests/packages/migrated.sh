@@ -287,12 +287,20 @@ new_disks() {
 }
 
 server_line_readers() {
-    local failing_sort='sort() { return 2; }; ! has_server_lines; echo continued'
+    local reader no_package='oxkeeper() { return 127; };'
     printf 'server.2=zk9:1:2\r\nserver.02 = ZK2:1:2:participant' >> $CONFIG
-    reads 'server_lines | xargs' 'server.1=127.0.0.11:2888:3888 server.2=zk2:1:2'
-    reads 'CONFIG=/missing server_lines && ! CONFIG=/missing has_server_lines && echo none' none
-    refuses "server lines of $CONFIG could not be read" as_playbook "$failing_sort"
-    lacks continued said
+    echo "dynamicConfigFile = $CONFIG " > dynamic.cfg
+    for reader in '' "$no_package"; do
+        reads "$reader server_lines | xargs" 'server.1=127.0.0.11:2888:3888 server.2=zk2:1:2'
+        reads "$reader CONFIG=dynamic.cfg server_lines | wc -l" 2
+        reads "$reader CONFIG=/missing server_lines && ! CONFIG=/missing has_server_lines && echo none" none
+    done
+    reads "SERVERS='server.2=zk2:1:2 server.3=zk3:1:2'; set_servers $CONFIG && server_lines | xargs" 'server.2=zk2:1:2 server.3=zk3:1:2'
+    configure '\u'
+    for reader in '' "$no_package sort() { return 2; };"; do
+        refuses "server lines of $CONFIG could not be read" as_playbook "$reader ! has_server_lines; echo continued"
+        lacks continued said
+    done
 }
 
 linked_directories() {

@@ -35,24 +35,25 @@ serve_three() {
 }
 
 settings_readers() {
-    configure quorum.auth.{enableSasl,learnerRequireSasl}=True reconfigEnabled=False 'maxSessionTimeout 90000' "dynamicConfigFile=$DATA/myid "
+    configure quorum.auth.{enableSasl,learnerRequireSasl}=True reconfigEnabled=False 'maxSessionTimeout 90000'
     echo 'JVMFLAGS=-Dzookeeper.secondSite.servers=4,5' > /etc/zk/java.env
-    as_playbook '! is_off quorum.auth.learnerRequireSasl && ! is_off secondSite.servers && is_off reconfigEnabled && is_off sslQuorum'
-    reads 'longest_session; members_file' $'90\n'"$DATA/myid"
-    reads 'oxkeeper() { return 127; }; is_off sslQuorum || { longest_session; members_file; }' $'90\n'"$DATA/myid"
+    as_playbook '! is_off members_log_in && ! is_off has_second_site && is_off reconfig && is_off waits_for_quorum'
+    reads 'setting longest_session_seconds; setting ports' $'90\n2181,'
+    as_playbook 'oxkeeper() { return 127; }; ! is_off reconfig'
 }
 
 status_readers() {
     serve_three
-    reads 'begin_change && is_in_sync && own_address < "$folder/status"' 127.0.0.11:2181
-    reads 'other_addresses | xargs' '127.0.0.12:2181 127.0.0.13:2181'
-    reads 'sample_trees | cut -d" " -f3 | sort | xargs' 'follower follower leader'
-    as_playbook 'has_same_tree && ! has_rejected_file && ! restart_risks && QUIET_SECONDS=0 await_sessions'
+    reads 'begin_change && is_in_sync && recorded_health address' 127.0.0.11:2181
+    as_playbook 'has_same_tree && ! has_rejected_file && ! health restart_risk && ! outdated_credentials'
+    as_playbook 'QUIET_SECONDS=0 await_sessions'
     configure access.deny.typo=nobody
     refuses typo reload_server
+    as_playbook has_rejected_file
     sed -i '$d' "$CONFIG"
-    reads 'own_status | problem_kinds' '(config_rejected);'
-    as_playbook 'has_rejected_file && restart_risks && ! is_in_sync'
+    reads 'health problem' config_rejected
+    as_playbook 'has_rejected_file && health restart_risk && ! is_in_sync'
+    as_playbook 'end_change && begin_change && is_in_sync'
 }
 
 unmanaged_server() {

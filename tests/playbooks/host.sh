@@ -32,6 +32,8 @@ start_unit() { # start_unit UNIT EVENT
         return 1
     fi
     : > "$ROOT/active/$1"
+    rm -f "$ROOT/problem"
+    [ ! -e "$ROOT/problem-after-start" ] || mv "$ROOT/problem-after-start" "$ROOT/problem"
     [[ $1 = *backup* ]] || event "$2"
 }
 
@@ -66,16 +68,39 @@ systemctl() {
     done
 }
 
-ensemble_status() {
-    local host role znodes
+# A problem in $ROOT/problem-after-start appears at the next start.
+own_health() {
+    local host
+    for host in "$ROOT"/../zk?; do ! host_serves "$host" || echo "without_lag=${host: -1}"; done
+    echo is_old_secret_unused=true
+    host_serves "$ROOT" || return 0
+    printf '%s\n' "address=${ROOT##*/}:2281" "role=$(< "$ROOT/role")" 'version=ZooKeeper 3.9.5' has_joined=true
+    [ ! -e "$ROOT/problem" ] || echo "new_problem=$(< "$ROOT/problem")"
+}
+
+compare_znodes() {
+    local host
+    host_serves "$ROOT" || return 0
     for host in "$ROOT"/../zk?; do
         host_serves "$host" || continue
-        read -r role < "$host/role"
-        read -r znodes < "$host/znodes"
-        printf '      "%s": %s,\n' id "${host: -1}" address "\"${host##*/}:2281\"" role "\"$role\"" znodes "$znodes" \
-            version '"3.9.5"' in_sync true lag 0
-        echo '    }'
+        echo "size=member ${host: -1} has $(< "$host/znodes") znodes"
+        [[ ! $host -ef $ROOT && $(< "$host/role")$(< "$ROOT/role") = *leader* && $(< "$host/znodes") = "$(< "$ROOT/znodes")" ]] || continue
+        echo is_same=true
+        return
     done
+}
+
+# The questions that need neither a server nor a KDC go to the real program.
+mock_decision() {
+    [[ ${COPY_OF:-$(< "$ROOT/version")} != 0.7.* ]] || return 2
+    case $* in
+        --help | credentials\ * | tickets\ *) ;;
+        health\ *) own_health ;;
+        trees\ *) compare_znodes ;;
+        key\ *' --principal zookeeper/outdated') event login && printf '%s\n' state=wrong is_rejected=true ;;
+        key\ *) echo state=untested ;;
+        *) command oxkeeper decide "$@" ;;
+    esac
 }
 
 two_others_serve() {
@@ -102,10 +127,11 @@ command() { if [ "$*" = '-v oxkeeper' ]; then has_package; else builtin command 
 oxkeeper() {
     has_package || return 127
     case $* in
-        restore\ * | backup\ * | 'check --json '*) command oxkeeper "$@" ;;
+        restore\ * | backup\ *) command oxkeeper "$@" ;;
+        decide\ *) mock_decision "${@:2}" ;;
         --version) echo "oxkeeper $(cut -d- -f1 "$ROOT/version")" ;;
         'status --config '*) host_serves "$ROOT" && echo "Mode: $(< "$ROOT/role")" ;;
-        'status --json '* | 'status --ensemble '*) ensemble_status ;;
+        'status --ensemble '*) ;;
         'status --safe-to-stop '*) two_others_serve ;;
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
         'reload --retire-secret --pid 1') [ ! -e "$ROOT/cannot-retire" ] && event retire ;;
@@ -114,10 +140,9 @@ oxkeeper() {
         check\ *\ --changes-to\ *) compare_configs "$2" "$4$2" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
         shell\ *' sync /') echo 'Sync is OK' ;;
-        doctor\ keytab\ *' --principal zookeeper/outdated') event login && echo 'error    DOC_KEYTAB_STALE  Preauthentication failed' ;;
         'fsck --for-zookeeper '*) [ ! -e "$ROOT/unsynchronized" ] || { echo 'ZooKeeper would not start' && false; } ;;
         resolve\ *' --keep other --force') ! host_serves "$ROOT" && rm "$ROOT/unsynchronized" && event move ;;
-        fsck\ * | dump\ * | doctor\ *) ;;
+        fsck\ * | dump\ *) ;;
         *) unexpected oxkeeper "$@" ;;
     esac
 }
@@ -160,6 +185,9 @@ sh() {
     esac
 }
 
+program_of() { printf '%s\n' '#!/bin/bash' "COPY_OF=$1 oxkeeper \"\$@\""; } # program_of VERSION
+cat() { if [ "$*" = "$ROOT/usr/bin/oxkeeper" ]; then program_of "$(< "$ROOT/version")"; else command cat "$@"; fi; }
+
 # A package is a file that holds its version.
 dpkg-query() { echo "install ok installed $(< "$ROOT/version")"; }
 apt-get() { cp "${!#}" "$ROOT/version" && sync; }
@@ -167,8 +195,7 @@ apt-get() { cp "${!#}" "$ROOT/version" && sync; }
 dpkg-deb() {
     if [ "$1" = --fsys-tarfile ]; then
         mkdir -p "$ROOT/run/package/usr/bin"
-        # shellcheck disable=SC2016 # the program expands its own arguments
-        printf '%s\n' '#!/bin/bash' 'oxkeeper "$@"' > "$ROOT/run/package/usr/bin/oxkeeper"
+        program_of "$(< "$2")" > "$ROOT/run/package/usr/bin/oxkeeper"
         tar -cC "$ROOT/run/package" ./usr/bin/oxkeeper
         return
     fi

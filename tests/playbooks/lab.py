@@ -36,7 +36,7 @@ class Host:
             self.write(f"scripts/{script.name}", self.relocate(script.read_text()))
         for name, text in {"role": "follower", "version": "1", "znodes": "9", "my data/myid": root.name[-1]}.items():
             self.write(name, text)
-        self.write("usr/bin/oxkeeper")
+        self.write("usr/bin/oxkeeper", "exit 1")
         (root / "proc/1/exe").symlink_to(root / "usr/bin/oxkeeper")
 
     def write(self, name, text=""):

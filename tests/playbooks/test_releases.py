@@ -1,4 +1,4 @@
-"""The refusal of releases before 0.7.0."""
+"""Members with earlier releases."""
 
 from lab import DOMAIN, Host, Lab
 
@@ -13,7 +13,7 @@ class Releases(Lab):
 
     def run_release(self, host, version):
         """Gives the server a program that is no longer the installed one."""
-        host.write("replaced", f"#!/bin/sh\necho oxkeeper {version}")
+        host.write("replaced", f"#!/bin/sh\n[ $1 = --version ] && echo oxkeeper {version}")
         (host.root / "replaced").chmod(0o755)
         host.remove("proc/1/exe")
         (host.root / "proc/1/exe").symlink_to(host.root / "replaced")
@@ -78,6 +78,38 @@ class Releases(Lab):
         self.zk1.write("fails-once")
         self.refuses("was put back", "upgrade", package=package)
         self.assertEqual(self.events(), "restart zk1")
+
+    def test_only_upgrade_accepts_0_7_0(self) -> None:
+        self.zk3.write("version", "0.7.0-1")
+        self.run_release(self.zk3, "0.7.0")
+        for name in set(PLAYBOOKS) - {"upgrade"}:
+            self.refuses(r"zk3.*:\s+The installed package is Oxkeeper 0.7.0.*\n.*playbook upgrade", name, rotate="ca")
+        self.assertEqual(self.events(), "")
+        self.play("upgrade")
+        self.assertEqual(self.events(), "restart zk1, restart zk3, restart zk2")
+        self.assertRegex(self.said.splitlines()[-1], "^zk3: warning: not checked: new problems")
+        self.use_zookeeper()
+        self.refuses("oxkeeper_package is Oxkeeper 0.7.0", "migrate", package=self.package("0.7.0-2"))
+        self.play("migrate", package=self.package("0.8.0-1"))
+        self.assertEqual(self.each("version"), ["0.8.0-1"] * 3)
+
+    def test_the_later_program_finds_a_new_problem_in_both_directions(self) -> None:
+        for old, new in (("0.7.0-1", "0.8.0-1"), ("0.8.0-1", "0.7.0-1")):
+            for host in self.hosts.values():
+                host.write("version", old)
+            self.zk1.write("problem-after-start", "disk_full")
+            self.refuses("has a new problem(?s:.*)was put back", "upgrade", package=self.package(new))
+            self.assertEqual(self.each("version"), [old] * 3)
+            self.assertNotIn("not checked", self.said)
+
+    def test_the_later_program_outlasts_only_an_interrupted_downgrade(self) -> None:
+        copy = "var/lib/oxkeeper-ansible/later-program"
+        self.cut_power(self.zk3, "upgrade", package=self.package("0.7.0-1"))
+        self.assertEqual([host.has(copy) for host in self.hosts.values()], [False, False, True])
+        self.run_release(self.zk3, "0.7.0")
+        self.play("upgrade", package=self.package("0.7.0-1"))
+        self.assertNotIn("not checked", self.said)
+        self.assertFalse(any(host.has(copy) for host in self.hosts.values()))
 
     def test_zookeeper_and_a_host_without_the_package_are_accepted(self):
         self.use_zookeeper()

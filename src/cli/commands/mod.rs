@@ -1,13 +1,14 @@
 //! One module for each command, with its arguments, its logic and its output.
 //!
 //! A command does not import another one. What two of them need belongs in one of the crate's other modules. The
-//! exceptions are `serve`, `container` and `report`, whose job includes running other commands.
+//! exceptions are `serve`, `container`, `report` and `decide`, whose job includes running other commands.
 
 pub(crate) mod acl;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod container;
+pub(crate) mod decide;
 pub(crate) mod diff;
 pub(crate) mod doctor;
 pub(crate) mod du;

@@ -17,7 +17,7 @@ const KEYTAB_OPTIONS: [&str; 2] = ["keyTab", "useKeytab"];
 
 /// Why the new files could not be tried.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum DraftError {
+pub(crate) enum DraftError {
     #[error("cannot read the directory {}: {}", .0.display(), .1)]
     Directory(PathBuf, io::Error),
     #[error("nothing was checked; put each new file below the directory under its full path, such as {}", .0.display())]
@@ -46,14 +46,14 @@ pub(super) fn print_verdict(result: Result<Vec<EnsembleFinding>, DraftError>, re
 }
 
 /// New files in a directory that mirrors the root directory.
-pub(super) struct Draft {
+pub(crate) struct Draft {
     root: PathBuf,
     /// The path at which each file will be installed, and its present path.
     files: Vec<(PathBuf, PathBuf)>,
 }
 
 impl Draft {
-    pub(super) fn open(root: &Path) -> Result<Draft, DraftError> {
+    pub(crate) fn open(root: &Path) -> Result<Draft, DraftError> {
         Draft::list(root).map_err(|error| DraftError::Directory(root.to_owned(), error))
     }
 
@@ -118,13 +118,13 @@ impl Draft {
     }
 
     /// Returns the new version of `path`, which may be a link to the file that is replaced.
-    pub(super) fn replacement(&self, path: &Path) -> Option<&Path> {
+    pub(crate) fn replacement(&self, path: &Path) -> Option<&Path> {
         let found = self.files.iter().find(|(target, _)| target == path || OnDisk.is_same(target, path));
         found.map(|(_, new)| new.as_path())
     }
 
     /// Returns whether the new version of `path` differs from the installed one.
-    pub(super) fn changes(&self, path: &Path) -> bool {
+    pub(crate) fn changes(&self, path: &Path) -> bool {
         self.replacement(path).is_some_and(|new| std::fs::read(new).ok() != std::fs::read(path).ok())
     }
 

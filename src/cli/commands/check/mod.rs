@@ -16,7 +16,7 @@ mod addresses;
 mod admission;
 mod certificates;
 mod changes;
-mod draft;
+pub(super) mod draft;
 pub(crate) mod ensemble;
 pub(crate) mod garbled;
 mod identities;

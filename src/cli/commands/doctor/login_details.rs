@@ -100,7 +100,7 @@ pub(super) fn failure(principal: &KeytabPrincipal, error: &KrbError, here: &Doct
         )),
         Some(code::CLOCK_SKEW) => Finding::error(Reason::KrbSkew, what),
         Some(_) => Finding::error(Doc::KdcRefuses, what),
-        None => Finding::warning(Doc::NotChecked, what).with_remedy("oxkeeper doctor kerberos"),
+        None => Finding::unanswered(what),
     }
 }
 

@@ -29,6 +29,7 @@ mod report;
 mod sessions;
 mod tickets;
 mod tls;
+pub(super) mod verdicts;
 
 use std::path::PathBuf;
 
@@ -130,7 +131,16 @@ impl DoctorArgs {
 /// Runs `oxkeeper doctor` and returns the exit status.
 pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
     let config = args.config.clone().or_else(|| args.default_config().inspect(|file| announce(file)));
-    let args = &DoctorArgs { config, ..args.clone() };
+    match examine(&DoctorArgs { config, ..args.clone() }) {
+        Ok(report) => report.finish(args.json),
+        Err(DoctorUsageError(what)) => {
+            eprintln!("oxkeeper doctor: {what}");
+            ExitStatus::Usage
+        }
+    }
+}
+
+fn examine(args: &DoctorArgs) -> Result<DoctorReport, DoctorUsageError> {
     let mut report = DoctorReport::default();
     let here = match args.assess() {
         Some(assessment) => {
@@ -166,11 +176,5 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitStatus {
         DoctorCommand::Sessions(args) => sessions::run(args, &here, &mut report),
         DoctorCommand::Tls(args) => tls::run(args, &here, &mut report),
     };
-    match looked {
-        Ok(()) => report.finish(args.json),
-        Err(DoctorUsageError(what)) => {
-            eprintln!("oxkeeper doctor: {what}");
-            ExitStatus::Usage
-        }
-    }
+    looked.map(|()| report)
 }

@@ -6,7 +6,7 @@
 use super::codes::Doc;
 use super::context::DoctorContext;
 use super::keytab_principal::{KeytabPrincipal, Usage};
-use super::report::{DoctorReport, Finding};
+use super::report::{DoctorReport, Finding, KeyProof};
 use super::tickets::{DoctorTickets, LoginOutcome};
 use super::{login_details, member_tickets};
 use crate::auth::reason::Reason;
@@ -48,6 +48,7 @@ pub(super) fn check(principals: &[KeytabPrincipal], here: &DoctorContext, report
             Some(Ok(key)) if key.is_held => {
                 let value = format!("the keytab decrypts them ({})", enctype_name(key.enctype));
                 report.add_fact(format!("{} tickets", principal.name), value);
+                report.add_proof(KeyProof::Decryption);
                 let is_service = principal.usages.contains(&Usage::Service);
                 report.add_findings(forbidden_type(&principal.name, key, here).filter(|_| is_service));
             }
@@ -85,6 +86,7 @@ fn report_login(
     match login {
         LoginOutcome::Accepted { issued_to } => {
             report.add_fact(key, "matches the KDC's key");
+            report.add_proof(KeyProof::Login);
             report.add_findings(renamed(principal, issued_to, here));
         }
         LoginOutcome::NotTried => {
@@ -168,7 +170,7 @@ pub(super) fn refused_ticket(service: &str, error: &KrbError) -> Finding {
         }
         Some(code::ENCTYPE_UNSUPPORTED) => Finding::error(Reason::KrbEnctype, what),
         Some(_) => Finding::error(Doc::KdcRefuses, what),
-        None => Finding::warning(Doc::NotChecked, what).with_remedy("oxkeeper doctor kerberos"),
+        None => Finding::unanswered(what),
     }
 }
 

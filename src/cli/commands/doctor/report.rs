@@ -34,6 +34,16 @@ pub(crate) struct Finding {
     /// The remedy, where possible as a command or setting to copy.
     #[serde(rename = "cure")] // The released name of the JSON field.
     pub remedy: String,
+    /// Whether a request to the KDC has failed without an answer from it.
+    #[serde(skip)]
+    pub is_unanswered: bool,
+}
+
+/// What a key from a keytab has been seen to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeyProof {
+    Login,
+    Decryption,
 }
 
 impl Finding {
@@ -47,8 +57,15 @@ impl Finding {
         Finding::new(Severity::Warning, code.into(), what.into())
     }
 
+    /// Creates a finding for a request that has failed without an answer from the KDC.
+    pub(super) fn unanswered(what: String) -> Finding {
+        let finding = Finding::warning(Doc::NotChecked, what).with_remedy("oxkeeper doctor kerberos");
+        Finding { is_unanswered: true, ..finding }
+    }
+
     fn new(severity: Severity, code: FindingCode, what: String) -> Finding {
-        Finding { severity, code: code.name(), what, cause: code.cause(), remedy: code.remedy().to_owned() }
+        let remedy = code.remedy().to_owned();
+        Finding { severity, code: code.name(), what, cause: code.cause(), remedy, is_unanswered: false }
     }
 
     /// Replaces the code's default remedy with one that is specific to this case.
@@ -79,6 +96,8 @@ pub(crate) struct DoctorReport {
     /// The files whose permissions were judged for the service, which the caller's own view must not contradict.
     #[serde(skip)]
     assessed: Vec<PathBuf>,
+    #[serde(skip)]
+    proofs: Vec<KeyProof>,
 }
 
 impl DoctorReport {
@@ -89,6 +108,18 @@ impl DoctorReport {
 
     pub(super) fn add_findings(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
+    }
+
+    pub(super) fn findings(&self) -> &[Finding] {
+        &self.findings
+    }
+
+    pub(super) fn add_proof(&mut self, proof: KeyProof) {
+        self.proofs.push(proof);
+    }
+
+    pub(super) fn has_proof(&self, proof: KeyProof) -> bool {
+        self.proofs.contains(&proof)
     }
 
     /// Adds what `oxkeeper check` finds about the service's files.

@@ -6,7 +6,6 @@ use super::plan::{Member, Preset, SetupPlan};
 use super::session_secret::SESSION_SECRET;
 use super::stores::KEY_STORE;
 use super::template::fill;
-use crate::config::keys;
 use crate::host::layout::InstallLayout;
 use crate::types::text::shell_quote;
 
@@ -132,17 +131,7 @@ impl<'a> Installer<'a> {
                 ("certificates", &self.targets.iter().any(|target| target.name == KEY_STORE).to_string()),
                 ("mrs", &(plan.preset == Preset::Mrs).to_string()),
                 ("reconfig", &plan.reconfig.to_string()),
-                ("reloadable", &reloadable_keys()),
             ],
         )
     }
-}
-
-/// Returns the alternatives of a regular expression for the keys that a reload applies.
-fn reloadable_keys() -> String {
-    let pattern = |key: &keys::Key| match key.family() {
-        Some(prefix) => prefix.replace('.', r"\.") + "[^=: ]*",
-        None => key.id().replace('.', r"\."),
-    };
-    keys::all().filter(|key| key.is_reloadable).map(pattern).collect::<Vec<_>>().join("|")
 }

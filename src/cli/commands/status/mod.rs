@@ -5,6 +5,7 @@
 
 mod leases;
 mod member;
+pub(super) mod own;
 mod problems;
 mod protections;
 mod rejoin;

@@ -1,5 +1,6 @@
 //! Tests of how `status --ensemble` evaluates given responses from the members.
 
+use super::own::OwnHealth;
 use super::problems;
 use super::report::{EnsembleHealth, SiteRole};
 use super::survey::{EnsembleSurvey, KerberosUse, SiteMembers};
@@ -256,15 +257,42 @@ fn outdated_credentials_endanger_a_serving_member_and_those_that_must_connect_to
 }
 
 #[test]
-fn the_playbooks_know_the_same_restart_risks() {
-    let script = include_str!("../../../../packaging/ansible/playbooks/files/member/service.sh");
-    for (variable, risk) in
-        [("MAY_NOT_RETURN", RestartRisk::MayNotReturn), ("MAY_NOT_REJOIN", RestartRisk::MayNotRejoin)]
-    {
-        let kinds = ProblemKind::ALL.iter().filter(|kind| kind.restart_risk() == risk);
-        let line = format!("{variable}='{}'", kinds.map(|kind| kind.name()).collect::<Vec<_>>().join("|"));
-        assert!(script.contains(&line), "{line}");
+fn the_local_member_is_judged_by_the_kinds_of_its_problems() {
+    let with = |kind: ProblemKind| {
+        let mut survey = survey("LFF", "");
+        let problem =
+            problems::MemberProblem { impact: kind.impact(), text: String::new(), kind: Some(kind) };
+        survey.reported.entry(2).or_default().problems.push(problem);
+        survey
+    };
+    let own = |kind, logs_in, known| OwnHealth::new(&with(kind), Some(2), logs_in, known);
+    for kind in ProblemKind::ALL.iter().copied() {
+        let is_risk = kind.restart_risk() != RestartRisk::Restartable;
+        assert_eq!(own(kind, true, "").restart_risk.len(), usize::from(is_risk), "{kind:?}");
+        assert!(!kind.name().ends_with("_rejected") || own(kind, true, "").has_rejected_file, "{kind:?}");
     }
+    assert!(own(ProblemKind::KeytabOutdated, false, "").restart_risk.is_empty());
+    assert_eq!(own(ProblemKind::DiskFull, true, "memory_low").new_problem, ["disk_full"]);
+    // Release 0.7.0 recorded the known problems in this form.
+    assert!(own(ProblemKind::DiskFull, true, "(disk_full);\n(lagging);").new_problem.is_empty());
+    assert!(own(ProblemKind::Krb5ConfRejected, true, "").new_problem.is_empty());
+    assert!(own(ProblemKind::DiskLow, true, "").is_old_secret_unused);
+    assert!(!own(ProblemKind::OldSessionSecret, true, "").is_old_secret_unused);
+    let json = serde_json::to_value(report(&with(ProblemKind::DiskLow))).unwrap();
+    assert_eq!(json["members"][1]["warning_kinds"][0], "disk_low");
+}
+
+#[test]
+fn a_promoted_member_has_joined_and_witnesses_are_named_only_without_a_session() {
+    let mut survey = survey("LFfOo", "");
+    let own = |survey: &EnsembleSurvey, id| OwnHealth::new(survey, Some(id), false, "");
+    for id in [4, 5] {
+        set(&mut survey, id, "Mode", "follower");
+    }
+    assert_eq!([2, 3, 4, 5, 6].map(|id| own(&survey, id).has_joined), [true, false, true, false, false]);
+    assert!(own(&survey, 2).witness.is_empty());
+    survey.failed_session = Some("refused".to_owned());
+    assert_eq!(own(&survey, 2).witness, ["zk1:2281"]);
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn set_default(login: &mut LoginOptions, property: &str, value: &str) {
     login.properties.entry(property.to_owned()).or_insert_with(|| Secret::new(value));
 }
 
-pub(super) fn requires_sasl(settings: &Settings) -> bool {
+pub(crate) fn requires_sasl(settings: &Settings) -> bool {
     let auth = &settings.auth;
     auth.session_require_client_sasl_auth
         || (auth.enforce_auth_enabled && auth.enforce_auth_schemes.iter().any(|scheme| scheme == "sasl"))

@@ -42,7 +42,7 @@ use crate::kerberos::configure_library;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
 use crate::types::text_file::TextFile;
 pub(crate) use addresses::{Transport, identify, member_addresses};
-pub(crate) use credentials::is_shared;
+pub(crate) use credentials::{is_shared, requires_sasl};
 pub(crate) use full_names::is_local;
 pub(crate) use own_name::with_own_name;
 pub(crate) use profile::has_profile;

@@ -21,21 +21,8 @@ has_wanted_servers() {
 # set_servers FILE: changes only the lines of members that join, leave or get another role. Keeps the owner and mode.
 set_servers() {
     ! CONFIG=$1 has_wanted_servers || return 0
-    cp -p "$1" "$1.new" && LC_ALL=C awk -v servers="$SERVERS" '
-        function id_of(line) { sub(/^[ \t]*server\./, "", line); return line + 0 }
-        BEGIN { count = split(servers, lines, " "); for (i = 1; i <= count; i++) wanted[id_of(lines[i])] = lines[i] }
-        /^[ \t]*server\.[0-9]/ {
-            id = id_of($0)
-            if (!(id in wanted)) next
-            seen[id] = 1
-            if ((tolower($0) ~ /:observer/) != (wanted[id] ~ /:observer/)) {
-                binds_all = /= *0\.0\.0\.0:/
-                $0 = wanted[id]
-                if (binds_all) sub(/=[^:]*/, "=0.0.0.0")
-            }
-        }
-        { print }
-        END { for (i = 1; i <= count; i++) if (!(id_of(lines[i]) in seen)) print lines[i] }' "$1" > "$1.new" && mv "$1.new" "$1"
+    # shellcheck disable=SC2086 # each line is one word
+    cp -p "$1" "$1.new" && (set -f && decide with-members "$1" $SERVERS) > "$1.new" && mv "$1.new" "$1"
 }
 
 installer() {
@@ -119,8 +106,8 @@ would_boot_zookeeper() {
 # A dynamicConfigFile does not imply that the server accepts `reconfig`.
 require_reconfig() {
     $RECONFIG && ${CHANGES_MEMBERS:-false} && is_serving || return 0
-    grep -qix reconfigEnabled=true <<< "$(read_settings)" ||
-        fail "The members are listed in $(members_file), but reconfig is disabled, so they were not changed." \
+    [ "$(setting reconfig)" = true ] ||
+        fail "The members are listed in $(values_in "$(read_members)" file), but reconfig is disabled, so they were not changed." \
             "Add reconfigEnabled=true to site.cfg, and to $CONFIG on each running member." \
             "Restart those members with the playbook upgrade and -i HOST,HOST,..., and run this again."
 }
@@ -182,7 +169,7 @@ put_back() {
     restore_files || return 1
     case $need in
         reload) reload && verify_service ;;
-        restart | start) restart_as_before ;;
+        restart | start) restart_as_before verify_service ;;
     esac
 }
 
@@ -196,20 +183,17 @@ begin_installation() {
 
 # Takes the place of the check before a stop if the operator has allowed an outage, which has to end with the restart.
 can_rejoin() {
-    local absent
-    absent=$(wanted_servers | grep -v :observer | sed 's/^server\.//; s/=.*//' | grep -vxFf <(ids_without_lag) | paste -sd' ' -)
+    local absent tickets
+    absent=$(wanted_servers | grep -v :observer | cut -d= -f1 | cut -d. -f2 | grep -vxFf <(ids_without_lag) | paste -sd' ' -)
     # A member does not serve under a new leader that it still lists as an observer. Its restart then costs nothing.
     [ -z "$absent" ] || ! is_serving || { echo "These voters are not in sync: $absent"; return 1; }
-    ! restart_risks || return 1
-    ! is_off quorum.auth.learnerRequireSasl || return 0
-    with_login oxkeeper doctor jaas --config "$CONFIG" > "$folder/doctor" 2>&1
-    # The principal of the member that is being replaced may be gone.
-    ! grep -v '^warning .* ticket for server\.' "$folder/doctor" | grep -E '^error |no KDC answers|\(-17653[0-9]+\)'
+    ! health restart_risk || return 1
+    ! is_off members_log_in || return 0
+    tickets=$(with_login decide tickets "$CONFIG" 2>&1) || { echo "$tickets"; return 1; }
+    ! values_in "$tickets" obstacle
 } > "$folder/verdict"
 
-ids_without_lag() {
-    with_login oxkeeper status --json --config "$CONFIG" | awk '$1 == "\"id\":" { id = $2 + 0 } /"lag": 0,/ { print id }'
-}
+ids_without_lag() { values_in "$(with_login decide health "$CONFIG")" without_lag; }
 
 # reload_first [OPTION]: a member with a rejected file or an outdated keytab is not safe to stop until a reload has
 # accepted the replacement.
@@ -272,7 +256,8 @@ change() {
     quietly systemctl enable oxkeeper || exit 1
     ! would_boot_zookeeper || suspend_zookeeper_unit || exit 1
     [ ! -d "$FILES" ] || set_timer
-    ! grep -q restart_pending "$folder/status" || say "warning: A file has changed that takes effect only with a restart. Run the playbook upgrade."
+    ! grep -qx warning=restart_pending "$folder/status" ||
+        say "warning: A file has changed that takes effect only with a restart. Run the playbook upgrade."
     say "done: $need"
 }
 
@@ -282,7 +267,7 @@ start() {
     find_need
     if is_serving || [ "$need" = verify ]; then return 0; fi
     # A server that merely cannot be asked, for example because its certificate has expired, may be part of a quorum.
-    if [ "$need" = restart ] && [[ $(own_status) != *'"role": "not-serving"'* ]]; then
+    if [ "$need" = restart ] && [ "$(health role)" != not-serving ]; then
         fail "$HOST is running, but oxkeeper status cannot ask it. Repair that, or stop the server yourself."
     fi
     test_keytab
@@ -290,7 +275,7 @@ start() {
     install_files || give_up restore_files
     if [ "$need" = reload ]; then
         reload
-    elif grep -qix quorum <<< "$(setting systemd.readyWhen)"; then
+    elif [ "$(setting waits_for_quorum)" = true ]; then
         systemctl restart --no-block oxkeeper
     else
         restart
@@ -325,10 +310,7 @@ await_sessions() {
     local deadline=$((SECONDS + QUIET_SECONDS + TIMEOUT)) since=$SECONDS
     waiting_for "$QUIET_SECONDS s in which all members are in sync, and no session depends on the old secret"
     while [ $((SECONDS - since)) -le "$QUIET_SECONDS" ]; do
-        with_login oxkeeper status --json --config "$CONFIG" > "$folder/status" 2>&1
-        if grep -qE 'old_session_secret|"in_sync": false' "$folder/status" || ! grep -q '"in_sync"' "$folder/status"; then
-            since=$SECONDS
-        fi
+        is_true "$(with_login decide health "$CONFIG" 2> /dev/null)" is_old_secret_unused || since=$SECONDS
         if [ $SECONDS -gt $deadline ] || [ -s "$REJECTED_LOGIN" ]; then
             with_login oxkeeper status --ensemble --config "$CONFIG" >&2
             fail "Sessions may still depend on the old secret, so it stays in use. Restart their clients, and run this again."

@@ -60,16 +60,17 @@ claim() {
 }
 
 survey() {
-    local hosts lines
-    lines=$(server_lines) || exit 1
+    local hosts members lines
+    members=$(read_members) || exit 1
+    lines=$(values_in "$members" server)
     waiting_for "the server to report whether it serves"
     # A short election must not look like an ensemble that is down.
     [ "$PROCEDURE" = restore ] || ! has oxkeeper || ! is_running || retry 15 is_serving
     reply serving "$(is_serving && echo true || echo false)"
     reply has_package "$(has oxkeeper && echo true || echo false)"
     reply interrupted "$([ -d "$PENDING" ] && echo true || echo false)"
-    ! grep -qsE '^[[:space:]]*group\.[0-9]' "$(members_file)" || reply has_groups true
-    reply session_timeout "$(longest_session)"
+    ! is_true "$members" has_groups || reply has_groups true
+    reply session_timeout "$(setting longest_session_seconds || echo 0)"
     grep -a . <<< "$lines" | reply_list server
     hosts=$({ cat "$KNOWN_HOSTS" 2> /dev/null; sed 's/^[^=]*=//; s/:.*//' <<< "$lines"; } | sort -u | grep .)
     grep . <<< "$hosts" | reply_list known_host

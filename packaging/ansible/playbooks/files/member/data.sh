@@ -42,34 +42,17 @@ prepare_data_for_zookeeper() {
     oxkeeper resolve --config "$CONFIG" --keep other --force >&2
 }
 
-# Prints "ID ZNODES ROLE VERSION" for each member that is serving.
-sample_trees() {
-    with_login oxkeeper status --json --config "$CONFIG" 2> /dev/null | tr -d '",' | awk '
-        { field[$1] = $2 }
-        $1 == "version:" { version = $0 ~ / 3\.4\./ ? "3.4" : "later" }
-        /^    }/ && field["znodes:"] ~ /^[0-9]+$/ { print field["id:"], field["znodes:"], field["role:"], version }'
-}
+compare_trees() { with_login decide trees "$CONFIG" 2> /dev/null; }
 
-# Succeeds if this member has as many znodes as the leader, or as a follower if it leads. Clients keep writing, so the
-# ranges of three samples only have to overlap. ZooKeeper 3.4 may lack /zookeeper/config.
 has_same_tree() {
-    for _ in 1 2 3; do sample_trees; done > "$folder/trees"
-    awk -v own="$(member_id)" '
-        !($1 in low) || $2 < low[$1] { low[$1] = $2 }
-        $2 + ($4 == "3.4") > high[$1] { high[$1] = $2 + ($4 == "3.4") }
-        $3 == "leader" { leader = $1 }
-        END {
-            if (own in low) for (id in low)
-                if (id != own && (id == leader || own == leader) && low[id] <= high[own] && low[own] <= high[id]) exit 0
-            exit 1
-        }' "$folder/trees"
+    compare_trees > "$folder/trees"
+    is_true "$(< "$folder/trees")" is_same
 }
 
 verify_tree() {
     waiting_for "the members to report the same tree"
     if ! retry_login "$GUARD_SECONDS" has_same_tree; then
-        say "The tree of $HOST differs from that of the others. See damaged-members.md." \
-            "$(sort -un "$folder/trees" | awk '{ print "member " $1 " has " $2 " znodes" }')"
+        say "The tree of $HOST differs from that of the others. See damaged-members.md." "$(values_in "$(< "$folder/trees")" size)"
         return 1
     fi
 }

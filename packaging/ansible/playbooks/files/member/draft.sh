@@ -6,47 +6,31 @@ DRAFT_ROOT=$folder/draft
 NO_DRAFT="the edited install.sh lacks --draft. Save your changes, and delete that file from the setup directory"
 
 write_draft() {
-    local name
     [ ! -d "$DRAFT_ROOT" ] || return 0
     # `setup` does not update an installer that the operator has edited.
     grep -qse --draft "$FILES/install.sh" || return 1
     installer --draft "$DRAFT_ROOT" > /dev/null || exit 1
-    for name in java.env zookeeper-env.sh environment; do
-        name=${CONFIG%/*}/$name
-        [ -e "$DRAFT_ROOT$name" ] || [ ! -e "$name" ] || install -D -m 600 "$(drafted "$name")" "$DRAFT_ROOT$name"
-    done
 }
 
-# drafted PATH: prints the file that has the future contents of PATH. A path in java.env may be relative to the draft.
-drafted() {
-    local file path=${1#"$DRAFT_ROOT"}
-    while read -r file; do
-        if [ "$file" = "$path" ] || [ "$file" -ef "$path" ]; then echo "$DRAFT_ROOT$file"; return; fi
-    done < <(find "$DRAFT_ROOT" -type f -printf '/%P\n')
-    echo "$path"
-}
-
+# The unit of a new member does not name CONFIG yet, and a host need not have the unit.
 draft_settings() {
-    local jaas CONFIG=$DRAFT_ROOT$CONFIG
     local -x SYSTEMD_UNIT_PATH=$DRAFT_ROOT$SITE_UNITS:$UNIT_DIRECTORIES
-    jaas=$(value_in "$(read_settings --unit oxkeeper)" java.security.auth.login.config)
-    jaas=${jaas#=}
-    # The binary shortens a long value.
-    [[ $jaas != *... ]] || jaas=$FILES/jaas.conf
-    read_settings --unit oxkeeper ${jaas:+"-Djava.security.auth.login.config=$(drafted "${jaas#file:}")"}
+    read_settings --draft "$DRAFT_ROOT" --unit oxkeeper || read_settings --draft "$DRAFT_ROOT"
 }
 
 # Like find_login, for the new files, whose settings it puts into `new_settings`. Without a draft, only the keytab is taken from them.
 find_new_login() {
     if write_draft; then
-        new_settings=$(draft_settings) && find_login "$new_settings" drafted
+        new_settings=$(draft_settings) && find_login "$new_settings"
     else
         find_login "$(read_settings)" && keytab=$FILES/zookeeper.keytab
     fi
 }
 
 has_same_contents() { [ "$(sha256sum < "$1")" = "$(sha256sum < "$2")" ]; } 2> /dev/null
-is_appended_to() { has_same_contents "$1" <(head -c "$(wc -c < "$1")" "$2"); } 2> /dev/null # is_appended_to OLD NEW
+
+# keytabs_show NAME PRINCIPAL: compares the installed keytab with the new one.
+keytabs_show() { is_true "$(decide keytabs "${old_keytab:-/dev/null}" "$keytab" --principal "$2")" "$1"; }
 
 refuse_lockout() {
     $ALLOW_LOCKOUT || fail "$@" "$HOST was not changed. $LOCKOUT_HINT"
@@ -62,13 +46,9 @@ test_keytab() {
     find_login "$(read_settings)"
     local old_keytab=$keytab old_principal=$principal old_krb5_conf=$krb5_conf old_realm_flags=$realm_flags
     find_new_login || return 0
-    [[ $krb5_conf != *... ]] || krb5_conf=$old_krb5_conf
     # Only an intact keytab completes a name.
     [[ $principal != "$old_principal"[/@]* ]] || old_principal=$principal
-    ! commands_use_kerberos "$new_settings" || test_section Client
-    if grep -qix 'quorum\.auth\.learnerRequireSasl=true' <<< "$new_settings"; then
-        test_section "$(value_in "$new_settings" quorum.auth.learner.saslLoginContext | grep . || echo QuorumLearner)"
-    fi
+    test_other_logins
     has_same_contents "$old_keytab" "$keytab" || keytab_change=replacement
     [ "$keytab_change" != none ] || [ "$principal" != "$old_principal" ] || changes_realm_settings || return 0
     refuse_wrong_key
@@ -82,15 +62,12 @@ refuse_wrong_key() {
         "The keytab in hosts/$HOST does not work, so it was not installed. Replace it with a current one, or correct the principal."
 }
 
-# test_section NAME: tests the new keytab of a JAAS section with which the member or the commands log in.
-test_section() {
-    local servers_login="$keytab $principal" installed keytab principal
-    installed=$(value_in "$new_settings" "jaas.$1.keytab")
-    keytab=$(drafted "$installed")
-    principal=$(value_in "$new_settings" "jaas.$1.principal")
-    if [ -z "$principal" ] || has_same_contents "$installed" "$keytab"; then return 0; fi
-    principal=$(full_principal "$keytab" "$principal")
-    [ "$keytab $principal" = "$servers_login" ] || refuse_wrong_key
+# Tests the new keytabs with which the member or the commands log in.
+test_other_logins() {
+    local keytab principal
+    while IFS= read -r keytab <&3 && IFS= read -r principal <&4; do
+        refuse_wrong_key
+    done 3< <(values_in "$new_settings" changed.keytab) 4< <(values_in "$new_settings" changed.principal)
 }
 
 changes_realm_settings() { [ "$realm_flags" != "$old_realm_flags" ] || ! has_same_contents "$old_krb5_conf" "$krb5_conf"; }
@@ -100,7 +77,7 @@ compare_logins() {
         [ "$keytab_change" = none ] || keytab_change=principal
         ! is_serving || keeps_old_principal ||
             refuse_lockout "The server would be $principal, and would reject the clients that request tickets for $old_principal."
-    elif [ "$keytab_change" = replacement ] && { [ "$key_state" = valid ] || has_newer_key; }; then
+    elif [ "$keytab_change" = replacement ] && { [ "$key_state" = valid ] || keytabs_show has_newer_key "$principal"; }; then
         keytab_change=rotation
         rotated_keytab=$keytab
     fi
@@ -109,12 +86,9 @@ compare_logins() {
     fi
 }
 
-newest_version() { LC_ALL=C klist -k "$1" 2> /dev/null | awk -v name="$principal" '$2 == name && $1 > n { n = $1 } END { print n + 0 }'; }
-has_newer_key() { is_appended_to "$old_keytab" "$keytab" || [ "$(newest_version "$keytab")" -gt "$(newest_version "$old_keytab")" ]; }
-
 # A server accepts the tickets for every principal of its service that is in its keytab.
 keeps_old_principal() {
-    [ "${principal%%[/@]*}" = "${old_principal%%[/@]*}" ] && grep -qixF "$old_principal" <<< "$(principals_in "$keytab")"
+    [ "${principal%%[/@]*}" = "${old_principal%%[/@]*}" ] && keytabs_show has_principal "$old_principal"
 }
 
 works_with_old_realm_settings() {
@@ -139,8 +113,7 @@ test_ids() {
     local report status unchecked="It was not checked whether clients keep their ids"
     grep -q '^Restart needed' "$folder/installed" && has_server_lines || return 0
     if ! write_draft; then
-        ! grep -qE '^(jaas\.|kerberos\.keytab=)' <<< "$(read_settings)" ||
-            warn_at_end "$unchecked, because $NO_DRAFT."
+        [ "$(setting has_sasl_ids)" != true ] || warn_at_end "$unchecked, because $NO_DRAFT."
         return 0
     fi
     waiting_for "the comparison of the clients' ids"
@@ -171,12 +144,10 @@ compare_with_clients() {
     esac
 }
 
-ports_in() { echo "$(value_in "$1" clientPort),$(value_in "$1" secureClientPort)"; } # ports_in SETTINGS
-
 # The client ports matter for the verification while a member has to find the others without a port in their server lines.
 reply_ports() {
     [[ $SERVERS = *' '* && $SERVERS != *';'* ]] && is_serving || return 0
-    reply ports "$(ports_in "$(read_settings)")"
+    reply ports "$(setting ports)"
     grep -q '^Restart needed' "$folder/installed" && write_draft || return 0
-    reply new_ports "$(ports_in "$(CONFIG=$DRAFT_ROOT$CONFIG read_settings)")"
+    reply new_ports "$(values_in "$(draft_settings)" ports)"
 }

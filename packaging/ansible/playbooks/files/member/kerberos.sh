@@ -10,7 +10,6 @@ REJECTED_PRINCIPALS=${REJECTED_PRINCIPALS:-}
 # known to reject.
 REJECTED_KEYTAB=$STATE/rejected-keytab
 REFUSED_TICKETS=$STATE/refused-tickets
-WRONG_KEY='DOC_KEYTAB_STALE|KRB_KEYTAB|KRB_NO_KEY|KRB_WRONG_KEY'
 ALLOW_LOCKOUT=${ALLOW_LOCKOUT:-false}
 LOCKOUT_HINT='If that is intended, add -e oxkeeper_allow_lockout=true.'
 
@@ -18,42 +17,12 @@ LOCKOUT_HINT='If that is intended, add -e oxkeeper_allow_lockout=true.'
 warn_at_end() { reply closing_warning "$1"; }
 report_unchecked() { warn_at_end "Kerberos was not checked, because $1. Try a client's login."; }
 
-# principals_in KEYTAB: klist may not be installed. Asked for a name that the file lacks, the doctor contacts no KDC.
-principals_in() {
-    { oxkeeper doctor keytab "$1" --principal none@INVALID 2>&1 || true; } | sed -n '/; it contains /{s/.*; it contains //; s/, /\n/g; p}'
-}
-
-# full_principal KEYTAB NAME: the configured name may lack the realm or the host, or differ in case.
-full_principal() {
-    principals_in "$1" | awk -v name="$2" -v host="${HOST%%.*}" '
-        function begins(start) { return index(tolower($0) "@", tolower(start)) == 1 }
-        { rank = 4 * ($0 == name) + 3 * begins(name "@") + begins(name "/") + begins(name "/" host) }
-        rank > best { best = rank; found = $0 }
-        END { print best ? found : name }'
-}
-
-server_environment() { tr '\0' '\n' 2> /dev/null < "/proc/$(unit_property oxkeeper MainPID)/environ"; }
-
-# find_login SETTINGS [LOCATE]: sets `keytab`, `principal`, `krb5_conf` and `realm_flags`, or fails if the settings offer no
-# Kerberos. LOCATE is a command that prints where a configured file is at present.
+# find_login SETTINGS: sets `keytab`, `principal`, `krb5_conf` and `realm_flags`, or fails if the settings offer no Kerberos.
 find_login() {
-    local section key value locate=${2:-echo}
-    section=jaas.$(value_in "$1" sasl.serverconfig | grep . || echo Server)
-    keytab=$(value_in "$1" "$section.keytab")
-    principal=$(value_in "$1" "$section.principal")
-    if [ -z "$keytab" ]; then
-        keytab=$(value_in "$1" kerberos.keytab | grep -a .) || return 1
-        principal=$(value_in "$1" kerberos.principal)
-    fi
-    keytab=$($locate "$keytab")
-    principal=$(full_principal "$keytab" "${principal:-zookeeper}")
-    krb5_conf=$(value_in "$1" java.security.krb5.conf | grep -a . || value_in "$(server_environment)" KRB5_CONFIG)
-    krb5_conf=$($locate "${krb5_conf:-/etc/krb5.conf}")
-    realm_flags=
-    for key in java.security.krb5.{realm,kdc}; do
-        value=$(value_in "$1" "$key" | grep .) && realm_flags+=" -D$key=${value// /:}"
-    done
-    return 0
+    keytab=$(values_in "$1" server.keytab) || return 1
+    principal=$(values_in "$1" server.principal)
+    krb5_conf=$(values_in "$1" krb5_conf)
+    realm_flags=$(values_in "$1" realm_flag || true)
 }
 
 is_rejected() { grep -qxF "$principal" <<< "$REJECTED_PRINCIPALS"; }
@@ -65,32 +34,28 @@ note_rejection() {
 
 # Sets `key_state` to valid, wrong or untested, and `key_problem` to the doctor's reason. Only a valid key yields a ticket.
 try_key() {
-    local report=$folder/doctor
+    local verdict
     key_state=untested
     key_problem="the KDC has rejected the key of $principal"
     ! is_rejected || return 0
     [ -e "$keytab" ] || { key_problem="$keytab was not found"; return 0; }
     waiting_for "the KDC to test the key of $principal"
     # shellcheck disable=SC2086 # the flags have no spaces
-    KRB5_CONFIG=$krb5_conf timeout 120 oxkeeper doctor keytab "$keytab" --principal "$principal" $realm_flags > "$report" 2>&1
-    key_problem=$(sed -nE '/ DOC_FILE_OPEN /d; /^(error|warning) /{s/^[a-z]+ +[A-Z0-9_]+ +//p; q}' "$report")
+    verdict=$(KRB5_CONFIG=$krb5_conf timeout 120 "$PROGRAM" decide key "$keytab" --principal "$principal" $realm_flags 2> /dev/null)
+    key_state=$(values_in "$verdict" state || echo untested)
+    key_problem=$(values_in "$verdict" reason)
     key_problem="no ticket could be obtained${key_problem:+ ($key_problem)}"
-    # The doctor also warns if only one of several KDCs rejects the key.
-    if grep -qE "^(error|warning) +($WRONG_KEY) " "$report"; then
-        ! key_errors > /dev/null || key_state=wrong
-        note_rejection
-    elif grep -q "matches the KDC's key" "$report" && { [[ $principal != */* ]] || grep -q 'the keytab decrypts' "$report"; }; then
-        key_state=valid
-    fi
+    values_in "$verdict" error > "$folder/key-errors"
+    ! is_true "$verdict" is_rejected || note_rejection
 }
 
-key_errors() { grep -E "^error +($WRONG_KEY) " "$folder/doctor"; }
+key_errors() { cat "$folder/key-errors"; }
 
 log_in() {
     waiting_for "the server to accept a Kerberos login"
     # shellcheck disable=SC2086 # the flags have no spaces
     KRB5_CONFIG=$krb5_conf timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" $realm_flags \
-        --server "$(own_address < "$folder/status")" --keytab "$keytab" --principal "$principal" --server-principal "$principal" sync / \
+        --server "$(recorded_health address)" --keytab "$keytab" --principal "$principal" --server-principal "$principal" sync / \
         > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session"
 }
@@ -104,7 +69,7 @@ try_login() {
         is_remembered=true
         note_rejection
     fi
-    while try_key && [ $key_state = valid ]; do
+    while try_key && [ "$key_state" = valid ]; do
         [ $((attempts += 1)) -le 2 ] || { login=refused; return 0; }
         [ $attempts = 1 ] || sleep 3
         ! log_in || { login=accepted; rm -f "$REFUSED_TICKETS"; return 0; }
@@ -115,14 +80,6 @@ try_login() {
     login=$key_state
 }
 
-# commands_use_kerberos SETTINGS: succeeds if `status` and `shell` log in with Kerberos by themselves. They do if SASL is
-# required, unless the section Client has a password.
-commands_use_kerberos() {
-    [[ $1 != *jaas.Client.module=DIGEST* ]] || return 1
-    grep -qix sessionRequireClientSASLAuth=true <<< "$1" ||
-        { grep -qix 'enforce\.auth\.enabled=true' <<< "$1" && grep -qw sasl <<< "$(value_in "$1" enforce.auth.schemes)"; }
-}
-
 keytab_checksum() { sha256sum 2> /dev/null < "$keytab"; }
 names_keytab() { [ -e "$1" ] && [ "$(keytab_checksum)" = "$(cat "$1")" ]; } # names_keytab FILE
 
@@ -131,7 +88,7 @@ record_login() {
     local settings keytab principal krb5_conf realm_flags login
     settings=$(read_settings) && find_login "$settings" || return 0
     keytab_checksum > "$PENDING/keytab"
-    if changes_keytab || commands_use_kerberos "$settings" || [ ! -s "$folder/status" ]; then return 0; fi
+    if changes_keytab || is_true "$settings" commands_use_kerberos || ! recorded_health address > /dev/null; then return 0; fi
     try_login
     [ "$login" != refused ] || keytab_checksum > "$REFUSED_TICKETS"
 }
@@ -140,12 +97,12 @@ has_same_keytab() { [ ! -e "$PENDING/keytab" ] || names_keytab "$PENDING/keytab"
 
 verify_login() {
     local settings keytab principal krb5_conf realm_flags login
-    settings=$(read_settings) || { say "oxkeeper check cannot read $CONFIG, so Kerberos cannot be tested."; return 1; }
+    settings=$(read_settings) || { say "$CONFIG cannot be read, so Kerberos cannot be tested. See oxkeeper check."; return 1; }
     if ! find_login "$settings"; then
         [ ! -e "$PENDING/keytab" ] || excuses_end_of_kerberos "$settings"
         return
     fi
-    ! commands_use_kerberos "$settings" || return 0
+    ! is_true "$settings" commands_use_kerberos || return 0
     try_login
     if [ "$login" = refused ]; then
         excuses_refusal
@@ -160,7 +117,7 @@ verify_login() {
 # excuses_end_of_kerberos SETTINGS: undoing stage 1 of securing.md also removes the provider and the JAAS file. A typo in a
 # flag or in a section's name leaves one of them.
 excuses_end_of_kerberos() {
-    if ! $ALLOW_LOCKOUT && grep -qaE '^(authProvider\..*SASLAuthenticationProvider|java\.security\.auth\.login\.config=.)' <<< "$1"; then
+    if ! $ALLOW_LOCKOUT && is_true "$1" has_sasl_settings; then
         say "$HOST no longer offers Kerberos, although it has settings for SASL. Check the JAAS file, and the setting that names it." \
             "$LOCKOUT_HINT"
         return 1

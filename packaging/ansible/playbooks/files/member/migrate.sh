@@ -70,7 +70,7 @@ refuse_way_back_to_3_4() {
     local version found
     version=$(saved version)
     # After a migration by hand, the release is known only once the first member runs it again.
-    [ -n "$version" ] || version=$(sample_trees | sed -n 's/.* 3\.4$/3.4./p')
+    [ -n "$version" ] || ! is_true "$(compare_trees)" has_zookeeper_3_4 || version=3.4.
     [[ -z $version || $version =~ (^| )3\.4\. ]] || return 0
     found=$({ newer_than_3_4; grep -aoE '^(sslQuorum *= *true|secureClientPort|snapshot.compression.method)' "$CONFIG"; } | sed -n '1s/ $//; 1p')
     [ -n "$found" ] || return 0
@@ -118,6 +118,8 @@ advise_on_boot() {
 
 plan() {
     local need kept
+    # A run that continues an interrupted one has installed no package.
+    $DRY_RUN || refuse_0_7 "The installed package" "$(release_of oxkeeper)"
     find_need
     if [ "$MIGRATE_TO" = zookeeper ]; then
         [ -d "$PENDING" ] || refuse_way_back_to_3_4
@@ -126,7 +128,7 @@ plan() {
         reply_plan "$need" "replace Oxkeeper with ZooKeeper"
         return
     fi
-    if has oxkeeper && is_serving; then verify_tree || exit 1; fi
+    if can_decide && is_serving; then verify_tree || exit 1; fi
     kept=$(active_units "$ZOOKEEPER_UNIT" RequiredBy ConsistsOf | sort -u | paste -sd' ' -)
     reply_plan "$need" "replace ZooKeeper with Oxkeeper, using $CONFIG${kept:+; keep $kept running}"
 }
@@ -172,7 +174,7 @@ change() {
     rm -f "$PENDING/problems"
     { "use_$MIGRATE_TO" && verify_login && verify_tree; } || give_up put_back
     keep_log_without_snapshot
-    problems=$(problem_kinds < "$folder/status" | tr -d '();')
+    problems=$(recorded_health problem)
     [ ! -e "$PENDING/no-snapshot" ] || problems=$(grep -v damaged_files_kept <<< "$problems")
     [ -z "$problems" ] || say "warning: The server reports ${problems//$'\n'/, }. See oxkeeper status --ensemble."
     end_change

@@ -29,6 +29,7 @@ require_package() {
     [ -n "$PACKAGE" ] || fail "Oxkeeper is not installed on $HOST. Install it, or add -e oxkeeper_package=FILE."
     package_version > /dev/null || fail "oxkeeper_package is not a package of Oxkeeper that $HOST can install."
     refuse_old_release oxkeeper_package "$(package_version)"
+    refuse_0_7 oxkeeper_package "$(package_version)"
 }
 
 is_package_installed() { [ "$(package_version)" = "$(installed_version)" ]; }

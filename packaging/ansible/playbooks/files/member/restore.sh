@@ -44,7 +44,7 @@ refuse_unsuitable_member() {
             "A standalone server needs the manual steps in recovery.md."
     [ "$(unit_config)" -ef "$CONFIG" ] || fail "Oxkeeper uses $(unit_config), and not $CONFIG. Correct oxkeeper_config."
     read_settings > /dev/null || fail "$CONFIG cannot be read. See oxkeeper check."
-    is_off secondSite.servers || fail "The playbook cannot restore an ensemble with two sites. $MANUAL_STEPS"
+    is_off has_second_site || fail "The playbook cannot restore an ensemble with two sites. $MANUAL_STEPS"
 }
 
 refuse_tampered_restore() {

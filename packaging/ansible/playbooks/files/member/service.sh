@@ -15,10 +15,6 @@ REJECTED_LOGIN=$folder/rejected-login
 # libkrb5's codes, which no locale changes, for an unknown, locked or expired account and for a wrong key.
 KDC_REFUSALS='\(-17653283(83|78|66|61|60|53)\)'
 
-# The problems for which `status --safe-to-stop` refuses any member, and those for which it refuses one that serves.
-MAY_NOT_RETURN='data_unwritable|config_rejected|certificate_rejected|keytab_rejected|krb5_conf_rejected|peer_tickets_failing|startup_file_unusable'
-MAY_NOT_REJOIN='member_certificate_invalid|keytab_outdated'
-
 # with_login COMMAND...: runs a command that may log in with the member's keytab. A few rejected logins lock the account,
 # which all members may share, so none follows the first.
 with_login() {
@@ -58,59 +54,25 @@ member_id() { head -n 1 "$(directories | head -n 1)/myid" | tr -dc 0-9; }
 
 unit_config() { unit_property oxkeeper ExecStart | sed -n 's/.*argv\[\]=[^;]* \(\/[^;]*\) ;.*/\1/p'; }
 
-# Prints the server lines in the form that `oxkeeper setup` writes. The last line for an ID counts, and a missing file has none.
-# Callers must check the status, because a member without lines is taken for a new one. The sort of uutils rejects `-t=`.
-server_lines() {
-    local file
-    file=$(members_file)
-    [ -e "$file" ] || return 0
-    { tr '[:upper:]\r' '[:lower:]\n' < "$file" && echo; } |
-        LC_ALL=C sed -nE 's/^[[:space:]]*server\.0*([0-9]+)[[:space:]=:]+/server.\1=/p' |
-        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | tac | LC_ALL=C sort -s -u -t = -k 1,1 ||
-        { say "The server lines of $file could not be read. Repair the error above, and run the playbook again."; return 1; }
-}
-
-# Ends the action if the lines cannot be read, so it must not be called in a subshell.
-has_server_lines() {
-    local lines
-    lines=$(server_lines) || exit 1
-    [ -n "$lines" ]
-}
-
 # Succeeds while the installed keytab is about to be replaced, which only apply.sh does.
 changes_keytab() { false; }
 
 # A keytab that is being replaced may be outdated, and a member's own state can be read without a login.
-status_json() {
-    local anonymous=
-    ! changes_keytab || anonymous=-Dzookeeper.sasl.client=false
-    with_login oxkeeper status --json --config "$CONFIG" $anonymous
+read_health() {
+    local options=("$CONFIG" "$@")
+    ! changes_keytab || options+=(--anonymous)
+    with_login decide health "${options[@]}" 2> /dev/null
 }
 
-# Prints this member's object in the output of `status --json`.
-own_status() {
-    status_json 2> /dev/null | sed -n "/^      \"id\": $(member_id),/,/^    }/p"
-}
+health() { values_in "$(read_health)" "$1"; }
 
-# Prints the kinds of the problems in own_status. Differences between members have no kind, and are expected during a
-# rolling change.
-problem_kinds() { sed -n '/"problems": /,/"warnings": /{/"warnings": /!p}' | grep -oE '\([a-z0-9_]+\);' | sort -u; }
+# The file has the member's health from before a change, and then that from its verification.
+recorded_health() { values_in "$(< "$folder/status")" "$1"; }
 
-# If the rejected file is zoo.cfg, `status --json` cannot read it either.
-has_rejected_file() {
-    [[ $(own_status) =~ (_rejected|startup_file_unusable)\) ]] ||
-        [[ $(status_json 2>&1 > /dev/null) = *'oxkeeper status: config: '* ]]
-}
+has_rejected_file() { [ "$(health has_rejected_file)" = true ]; }
 
-# Unlike own_status, this never logs in.
-outdated_credentials() { grep -E "\(($MAY_NOT_REJOIN)\);" <<< "$(oxkeeper status --config "$CONFIG" 2>&1)"; }
-
-# Prints the problems with which the member may not come back from a restart. Fails if there are none.
-restart_risks() {
-    local harmless='^$'
-    ! is_off quorum.auth.learnerRequireSasl || harmless=keytab_outdated
-    { is_serving && outdated_credentials | grep -v "$harmless"; } || grep -E "\(($MAY_NOT_RETURN)\);" <<< "$(own_status)"
-}
+# Unlike read_health, this never logs in.
+outdated_credentials() { values_in "$(decide credentials "$CONFIG" 2> /dev/null)" outdated; }
 
 # systemd copies a credential only at a start, so no reload can make such a member safe to stop.
 advise_manual_restart() {
@@ -121,19 +83,11 @@ advise_manual_restart() {
 
 ask_safe_to_stop() { with_login oxkeeper status --safe-to-stop "$(member_id)" --config "$CONFIG" "$@" > "$folder/verdict" 2>&1; }
 
-# Prints the addresses of the other members that are in sync.
-other_addresses() {
-    status_json 2> /dev/null | tr -d '",' | awk -v own="$(member_id)" '
-        { field[$1] = $2 }
-        /^    }/ && field["id:"] != own && field["in_sync:"] == "true" { print field["address:"] }'
-}
-
 # The check needs a session, which this member cannot provide if a change has made it reject logins.
 is_safe_to_stop() {
     local others
     ask_safe_to_stop && return
-    grep -qE 'needs a session|could not be confirmed' "$folder/verdict" || return 1
-    others=$(other_addresses | shuf | paste -sd, -)
+    others=$(values_in "$(with_login decide health "$CONFIG" --session 2> /dev/null)" witness | shuf | paste -sd, -)
     [ -n "$others" ] && ask_safe_to_stop --server "$others"
 }
 
@@ -152,19 +106,16 @@ require_safe_stop() {
     fail "It is not safe to stop $HOST, so it was not changed. Repair the problems above first."
 }
 
-# authenticate ADDRESS: `sync` needs no permission, and its reply comes through the leader. As in
+# authenticate [ADDRESS]: `sync` needs no permission, and its reply comes through the leader. As in
 # zkCli.sh, its failure does not change the exit status. Only -waitforconnection prints why a login has failed.
 authenticate() {
-    with_login timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" --server "$1" sync / > "$folder/session" 2>&1
+    with_login timeout 60 oxkeeper shell -waitforconnection --config "$CONFIG" ${1:+--server "$1"} sync / > "$folder/session" 2>&1
     grep -qx 'Sync is OK' "$folder/session" || { grep -vE '^(WATCHER::|$)' "$folder/session" >&2; return 1; }
 }
 
 # A server that requires DIGEST-MD5 need not have a section Client, and no playbook picks one of its users.
 is_refused_without_password() {
-    local report
-    grep -qx 'Sync has failed. rc=-124' "$folder/session" || return 1
-    report=$(oxkeeper check "$CONFIG" 2>&1)
-    [[ $report = *' Server: DIGEST-MD5'* && $report != *' Client: '* ]]
+    grep -qx 'Sync has failed. rc=-124' "$folder/session" && [ "$(setting commands_lack_password)" = true ]
 }
 
 accepts_client() { # accepts_client ADDRESS
@@ -176,8 +127,6 @@ accepts_client() { # accepts_client ADDRESS
     fi
 }
 
-own_address() { sed -n 's/^ *"address": "\(.*\)",$/\1/p'; }
-
 # Begins a change. Problems that the member already has do not count against the change.
 begin_change() {
     if [ -d "$PENDING" ]; then
@@ -186,8 +135,8 @@ begin_change() {
     fi
     mkdir "$PENDING" || exit 1
     ! is_running || touch "$PENDING/was-running"
-    { ! is_serving || own_status; } > "$folder/status"
-    [ ! -s "$folder/status" ] || problem_kinds < "$folder/status" > "$PENDING/problems"
+    { ! is_serving || read_health; } > "$folder/status"
+    ! recorded_health address > /dev/null || recorded_health problem > "$PENDING/problems"
     record_login
 }
 
@@ -198,25 +147,16 @@ show_log() { journalctl --no-pager -o cat -n 200 -u "$UNIT" | grep -avE 'Unknown
 
 has_stopped_or_serves() { ! is_running || is_serving; }
 
-# If the leader answers `conf`, it lists a promoted member as an observer until it has been restarted itself.
-is_promoted_first() {
-    grep -q '"lag": 0,' "$folder/status" && grep -qx ' *"is configured as an observer, but its mode is follower",\?' "$folder/status"
-}
-
-# A reload also reports a mistake in the host's krb5.conf, which no playbook changes.
 is_in_sync() {
     local problems
-    own_status > "$folder/status"
-    grep -q '"in_sync": true' "$folder/status" || is_promoted_first || return 1
-    [ -e "$PENDING/problems" ] || return 0
-    problems=$(problem_kinds < "$folder/status" | grep -v krb5_conf_rejected | grep -vxFf "$PENDING/problems" | tr -d '();')
-    [ -n "$problems" ] || return 0
+    read_health --known "$(cat "$PENDING/problems" 2> /dev/null)" > "$folder/status"
+    [ "$(recorded_health has_joined)" = true ] || return 1
+    [ -e "$PENDING/problems" ] && problems=$(recorded_health new_problem) || return 0
     waiting_for "the end of a new problem: ${problems//$'\n'/, } (at most $TIMEOUT s)"
     return 1
 }
 
-# Succeeds if the member is in sync, has no new problem, and accepts a client.
-verify_service() {
+await_service() {
     waiting_for "the server to join the ensemble (at most $TIMEOUT s)"
     retry "$TIMEOUT" has_stopped_or_serves
     if ! is_running || ! is_serving; then
@@ -224,6 +164,11 @@ verify_service() {
         show_log
         return 1
     fi
+}
+
+# Succeeds if the member is in sync, has no new problem, and accepts a client.
+verify_service() {
+    await_service || return 1
     waiting_for "the server to get in sync (at most $TIMEOUT s)"
     if ! retry_login "$TIMEOUT" is_in_sync; then
         say "$HOST is not in sync, or has a new problem:"
@@ -231,7 +176,7 @@ verify_service() {
         return 1
     fi
     waiting_for "the server to accept a client"
-    accepts_client "$(own_address < "$folder/status")" || { say "A client cannot authenticate at $HOST."; return 1; }
+    accepts_client "$(recorded_health address)" || { say "A client cannot authenticate at $HOST."; return 1; }
 }
 
 verify() { verify_service && verify_login; }
@@ -255,14 +200,14 @@ reload() {
     fi
 }
 
-# Makes the server use files or a package that have been put back.
+# restart_as_before VERIFICATION: makes the server use files or a package that have been put back.
 restart_as_before() {
     if [ ! -e "$PENDING/was-running" ]; then
         systemctl stop oxkeeper
     elif is_serving && ! may_stop; then
         return 1
     else
-        restart && verify_service
+        restart && "$1"
     fi
 }
 

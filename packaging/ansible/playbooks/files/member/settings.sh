@@ -1,66 +1,60 @@
 # shellcheck shell=bash
-# settings.sh: the settings of CONFIG, as the server reads them. This uses only output that release 0.7.0 has too.
+# settings.sh: asks the program's hidden command `decide`, and reads the settings and the members of CONFIG with it.
 
-# read_settings [OPTION...]: prints KEY=VALUE for each setting that is in effect, whether it comes from zoo.cfg, java.env or
-# the unit. The JAAS file adds jaas.SECTION.module, .principal and .keytab. Fails if the binary reports no setting.
+# upgrade.sh replaces this for a member with release 0.7.0, which lacks the command.
+PROGRAM=oxkeeper
+
+# decide QUESTION ARGUMENT...: prints an answer, which has a line NAME=VALUE for each field, or for each item of a list.
+decide() { "$PROGRAM" decide "$@"; }
+can_decide() { decide --help > /dev/null 2>&1; }
+
+# values_in ANSWER NAME: fails if there is none.
+values_in() {
+    local line status=1
+    while IFS= read -r line; do
+        [[ $line != "$2="* ]] || { printf '%s\n' "${line#*=}"; status=0; }
+    done <<< "$1"
+    return $status
+}
+
+is_true() { [ "$(values_in "$1" "$2")" = true ]; } # is_true ANSWER NAME
+
 # shellcheck disable=SC2120 # draft.sh passes options
-read_settings() {
-    { oxkeeper check --json "$@" "$CONFIG" 2> /dev/null || true; } | LC_ALL=C awk '
-        /^  "/ { list = $1 }
-        /^      "/ {
-            text = $0
-            sub(/^[^:]*: "?/, "", text)
-            sub(/"?,?$/, "", text)
-            field[substr($1, 2, length($1) - 3)] = text
-        }
-        !/^    }/ { next }
-        list == "\"keys\":" && field["verdict"] !~ /^(overridden|unknown|no-meaning)$/ {
-            sub(/^zookeeper\./, "", field["key"])
-            print field["key"] "=" (("used" in field) ? field["used"] : field["value"])
-            found = 1
-        }
-        list == "\"jaas\":" { for (name in field) print "jaas." field["section"] "." name "=" field[name] }
-        { split("", field) }
-        END { exit !found }'
+read_settings() { decide settings "$CONFIG" --host "${HOST:-}" "$@" 2> /dev/null; }
+setting() { values_in "$(read_settings)" "$1"; }
+
+# is_off NAME: fails if the settings cannot be read.
+is_off() { [ "$(setting "$1")" = false ]; }
+
+read_members() {
+    [ -e "$CONFIG" ] || return 0
+    if can_decide; then decide members "$CONFIG" --host "$HOST"; else written_members; fi ||
+        { say "The server lines of $CONFIG could not be read. Repair the error above, and run the playbook again."; return 1; }
 }
 
-# value_in SETTINGS KEY
-value_in() { key="$2=" LC_ALL=C awk 'index($0, ENVIRON["key"]) == 1 { sub(/^[^=]*=/, ""); print; exit }' <<< "$1"; }
-
-written_setting() {
-    tr '\r' '\n' 2> /dev/null < "$CONFIG" | LC_ALL=C sed -nE "s/[[:space:]]+\$//; s/^[[:space:]]*$1[[:space:]=:]+//p" | tail -n 1
-}
-
-# setting KEY: only zoo.cfg is read if the binary is missing or cannot report the value, so no guard may use this.
-setting() {
-    local settings value
-    # The binary shortens a long value.
-    if settings=$(read_settings) && value=$(value_in "$settings" "$1") && [[ $value != *... ]]; then
-        printf '%s\n' "$value"
-    else
-        written_setting "$1"
-    fi
-}
-
-# is_off KEY: succeeds only if the binary shows that the key is unset or false.
-is_off() {
-    local settings
-    settings=$(read_settings) && grep -qixE '(false)?' <<< "$(value_in "$settings" "$1")"
-}
-
-# No flag can set this key.
-members_file() {
+# Stands in for `decide members` until the package is installed, which a migration does only after its first refusals.
+written_members() {
     local file
-    grep -qsa dynamicConfigFile "$CONFIG" && file=$(setting dynamicConfigFile)
-    # The binary prints every path in UTF-8, which need not be the character set of the file's name.
-    [ -z "${file:-}" ] || [ -e "$file" ] || file=$(written_setting dynamicConfigFile)
-    echo "${file:-$CONFIG}"
+    file=$(tr '\r' '\n' < "$CONFIG" | LC_ALL=C sed -nE 's/[[:space:]]+$//; s/^[[:space:]]*dynamicConfigFile[[:space:]=:]+//p' | tail -n 1)
+    file=${file:-$CONFIG}
+    [ -e "$file" ] || return 0
+    # The sort of uutils rejects `-t=`.
+    { tr '[:upper:]\r' '[:lower:]\n' < "$file" && echo; } |
+        LC_ALL=C sed -nE 's/^[[:space:]]*server\.0*([0-9]+)[[:space:]=:]+/server.\1=/p' |
+        sed "s/[[:space:]]//g; s/:participant//; s/=0\.0\.0\.0:/=$HOST:/" | tac | LC_ALL=C sort -s -u -t = -k 1,1 | reply_list server
 }
 
-# Prints maxSessionTimeout in seconds.
-longest_session() {
-    local limit tick
-    limit=$(setting maxSessionTimeout | grep -oE '^[1-9][0-9]*')
-    tick=$(setting tickTime | grep -oE '^[1-9][0-9]*')
-    echo $(((${limit:-$((20 * ${tick:-3000}))} + 999) / 1000))
+# Prints the server lines in the form that `oxkeeper setup` writes. Callers must check the status, because a member without
+# lines is taken for a new one.
+server_lines() {
+    local members
+    members=$(read_members) || return 1
+    values_in "$members" server || true
+}
+
+# Ends the action if the lines cannot be read, so it must not be called in a subshell.
+has_server_lines() {
+    local lines
+    lines=$(server_lines) || exit 1
+    [ -n "$lines" ]
 }

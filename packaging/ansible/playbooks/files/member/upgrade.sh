@@ -2,6 +2,8 @@
 # upgrade.sh: installs PACKAGE and restarts this member, or only restarts it.
 
 CONFIG=${CONFIG:-$(unit_config)}
+# A copy of a later release's program, which judges the member while it has 0.7.0. It outlasts an interrupted downgrade.
+LATER_PROGRAM=$STATE/later-program
 
 runs_installed_binary() { [ "/proc/$(unit_property oxkeeper MainPID)/exe" -ef /usr/bin/oxkeeper ]; }
 
@@ -75,12 +77,51 @@ accepts_configuration() {
     return 1
 }
 
-put_back() { restore_package && restart_as_before; }
+installed_program() { cat /usr/bin/oxkeeper; }
+running_program() { with_running_program cat; }
+packaged_program() { [ -n "$PACKAGE" ] && extract_program; }
+
+# Points PROGRAM at a copy if the installed program cannot judge the member, or is about to be replaced by one that cannot.
+select_program() {
+    local source copy=$LATER_PROGRAM.new
+    if can_decide && [[ $need != install || $(package_version) != 0.7.* ]]; then return 0; fi
+    for source in installed_program running_program packaged_program; do
+        "$source" > "$copy" 2> /dev/null && chmod 700 "$copy" && PROGRAM=$copy can_decide && mv "$copy" "$LATER_PROGRAM" && break
+    done
+    rm -f "$copy"
+    if PROGRAM=$LATER_PROGRAM can_decide; then
+        # shellcheck disable=SC2034 # settings.sh uses it
+        PROGRAM=$LATER_PROGRAM
+    elif is_alone_with_0_7 && [[ $need = install && $(package_version) != 0.7.* ]]; then
+        warn_at_end "not checked: new problems, because the package's program could not be run first; run oxkeeper status --ensemble"
+    fi
+}
+
+is_alone_with_0_7() { ! can_decide && [[ $(release_of oxkeeper) = 0.7.* ]]; }
+
+# Without a later program, only the check before the next member's stop shows whether this one has caught up.
+verify_0_7() {
+    await_service || return 1
+    waiting_for "the server to accept a client"
+    accepts_client '' || { say "A client cannot authenticate at $HOST."; return 1; }
+    warn_at_end "not checked: new problems and optional Kerberos, because the host has only 0.7.0; run oxkeeper status --ensemble"
+}
+
+verify_release() { if is_alone_with_0_7; then verify_0_7; else verify; fi; }
+
+put_back() {
+    local verification=verify_service
+    restore_package || return 1
+    ! is_alone_with_0_7 || verification=verify_0_7
+    restart_as_before $verification
+}
 
 change() {
     local need
     find_need
     [ "$need" != nothing ] || return 0
+    trap '[ -d "$PENDING" ] || rm -f "$LATER_PROGRAM"' EXIT
+    select_program
     require_safe_stop
     if [ "$need" = install ]; then
         begin_change
@@ -93,7 +134,7 @@ change() {
         begin_change
         reply changed true
     fi
-    if ! restart || ! verify; then
+    if ! restart || ! verify_release; then
         [ -n "$PACKAGE" ] || fail "$HOST does not work after its restart. The remaining members were not restarted."
         give_up put_back
     fi

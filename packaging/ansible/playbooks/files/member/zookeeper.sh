@@ -95,7 +95,7 @@ launch_script() {
 pid_file_of() {
     local file
     file=$(tr '\0' '\n' < "/proc/$1/environ" | sed -n 's/^ZOOPIDFILE=//p')
-    grep -lsx "$1" "$file" "$(setting dataDir)/zookeeper_server.pid" /run/zookeeper/*.pid | head -n 1
+    grep -lsx "$1" "$file" "$(directories | head -n 1)/zookeeper_server.pid" /run/zookeeper/*.pid | head -n 1
 }
 
 # Records how the running ZooKeeper was started.
@@ -103,7 +103,7 @@ save_zookeeper() {
     local pid new=$SAVED.new
     pid=$(zookeeper_processes)
     rm -rf "$new" && mkdir "$new" && echo "$CONFIG" > "$new/config" && echo "$ZOOKEEPER_UNIT" > "$new/unit" || return 1
-    own_status | sed -n 's/^ *"version": "\(.*\)",$/\1/p' > "$new/version"
+    health version > "$new/version"
     if ! is_zookeeper_unit_active; then
         pid_file_of "$pid" > "$new/pid-file"
         echo "$(process_id_of "$pid" Uid):$(process_id_of "$pid" Gid)" > "$new/account"

@@ -29,8 +29,6 @@ reconfig='{{reconfig}}'
 records=$conf/.installed
 # The lines of zoo.cfg that the server rewrites after a reconfig.
 membership='^[[:space:]]*(server\.[0-9]|group\.|weight\.|peerType|dynamicConfigFile)'
-# The lines of zoo.cfg that a reload applies.
-reloadable='^({{reloadable}})[=: ]'
 
 fail() {
     echo "install.sh: $1" >&2
@@ -85,35 +83,17 @@ is_same() {
     [ -e "$1" ] && [ -e "$2" ] && [ "$(sha256sum < "$1")" = "$(sha256sum < "$2")" ]
 }
 
-# startup_settings FILE: prints a checksum of the part of a configuration file that takes effect only at a start.
-startup_settings() {
-    [ -e "$1" ] || return 0
-    case $1 in
-        */zoo.cfg)
-            # A backslash continues an entry, but not a comment. The order matters only for a repeated key.
-            # The sort of uutils rejects `-t=`.
-            settings=$(LC_ALL=C sed -E -e 's/^[[:space:]]+//' -e '/^([#!]|$)/d' \
-                -e :join -e '/(^|[^\\])(\\\\)*\\$/{N;s/\\\n[[:space:]]*//;bjoin' -e '}' "$1" |
-                grep -aEv "$reloadable" | LC_ALL=C sort -s -t = -k 1,1) || fail "the settings in zoo.cfg could not be compared"
-            printf '%s\n' "$settings" | sha256sum
-            ;;
-        *) grep -aEv '^[[:space:]]*(#|//|$)' "$1" | sha256sum ;;
-    esac
-}
+# decide QUESTION ARGUMENT...: asks the program. `answer NAME` then prints one field of its answer.
+decide() { decision=$(oxkeeper decide "$@") || fail "oxkeeper decide $1 has failed"; }
+answer() { printf '%s\n' "$decision" | grep -a "^$1=" | cut -d= -f2-; }
+is_true() { [ "$(answer "$1")" = true ]; }
 
-# Notes what a running server needs for a file whose content changes. It loads keys and certificates by itself.
+# note_activation NAME KIND: notes what a running server needs for a file whose content changes.
 note_activation() {
-    case $1:$2 in
-        session.secret:*) needs_reload=true ;;
-        *.pem:* | *.keytab:* | backup.conf:* | *:site-credentials) ;;
-        *)
-            new_settings=$(startup_settings "$new/$1") && old_settings=$(startup_settings "$old/$1") || exit 1
-            if [ "$new_settings" != "$old_settings" ]; then
-                needs_restart=true
-            elif [ "$1" = zoo.cfg ] && [ "$(checksum "$new/$1")" != "$(checksum "$old/$1")" ]; then
-                needs_reload=true
-            fi
-            ;;
+    decide activation "$old/$1" "$new/$1" --kind "$2"
+    case $(answer need) in
+        reload) needs_reload=true ;;
+        restart) needs_restart=true ;;
     esac
 }
 
@@ -141,20 +121,8 @@ copy_new() {
 
 is_keytab() { [ "$(head -c 2 "$1" 2> /dev/null | od -An -tx1)" = ' 05 02' ]; }
 
-# keys KEYTAB: prints the version, the principal and the value of each key.
-keys() { is_keytab "$1" || return 0; LC_ALL=C klist -kK "$1" 2> /dev/null | grep -a '^ *[0-9]' || true; }
-
-# missing_keys FROM IN: prints the principal and the version of each key that IN lacks, and "old" if it has a later one.
-missing_keys() {
-    { keys "$2"; echo; keys "$1"; } | LC_ALL=C awk '
-        !NF { comparing = 1; next }
-        !comparing { held[$0]; if ($1 > newest[$2] + 0) newest[$2] = $1; next }
-        !($0 in held) { print $2, $1, ($1 < newest[$2] + 0 ? "old" : "current") }' | LC_ALL=C sort -u
-}
-
-list_keys() { awk '{ printf "%s%s (version %s)", (NR > 1 ? ", " : ""), $1, $2 }'; }
-has_all_keys() { [ -n "$(keys "$1")" ] && [ -z "$(missing_keys "$1" "$2")" ]; }
-only_adds_keys() { has_all_keys "$old/$1" "$new/$1" && ! missing_keys "$new/$1" "$old/$1" | grep -q ' old$'; }
+# compare_keys NAME PATH: a file that is no keytab has no keys.
+compare_keys() { decide keytabs "$old/$1" "$new/$1" --folder . --path "$2" --service "$service"; }
 is_recorded() { [ "$(checksum "$old/$1")" = "$(cat "$records/$1" 2> /dev/null)" ]; }
 is_replaced() { [ -s "$old/$1" ] && [ -e "$new/$1" ] && ! is_same "$new/$1" "$old/$1"; }
 
@@ -162,49 +130,22 @@ is_replaced() { [ -s "$old/$1" ] && [ -e "$new/$1" ] && ! is_same "$new/$1" "$ol
 # bring the key back, even with --force.
 protect_rotation() {
     is_replaced "$1" && is_keytab "$old/$1" && ! is_recorded "$1" || return 0
-    if has_all_keys "$old/$1" "$new/$1" && ! missing_keys "$new/$1" "$old/$1" | grep -q ' current$'; then
+    compare_keys "$1" "$2"
+    if is_true undoes_rotation; then
         echo "kept: $2, from which old keys were removed; copy it to the setup directory"
         rm "$new/$1"
     fi
 }
 
-# Prints the sections of the JAAS file that the server uses, without comments. Other programs may share the file.
-own_sections() {
-    configured=$(cat zoo.cfg site-java.env 2> /dev/null | grep -aoE '(saslLoginContext|sasl\.serverconfig) *= *[[:alnum:]_]+' |
-        sed 's/.*[= ]/|/' | tr -d '\n')
-    LC_ALL=C sed -E 's,(^|[[:space:]])//.*,,' jaas.conf 2> /dev/null | tr '\r\n' '  ' |
-        LC_ALL=C sed -E 's,(^|[[:space:]])/\*([^*]|\*+[^*/])*\*+/,,g; s/\}[[:space:]]*;/\n/g' |
-        LC_ALL=C grep -aE "^[[:space:]]*(Server|QuorumServer|QuorumLearner$configured)[[:space:]]*\{"
-}
-
-# is_own_principal PATH PRINCIPAL: whether the server uses the principal from that keytab.
-is_own_principal() {
-    case $2 in
-        "$service"[/@]*) ;;
-        HTTP/*) grep -a '^[^#]*admin\.auth\.kerberos\.keytab' zoo.cfg | grep -aqF "$1" ;;
-        *) own_sections | grep -aqF -e "\"$2\"" -e "\"${2%@*}\"" ;;
-    esac
-}
-
-# missing_other_keys FROM IN PATH: lists the keys of other services that IN lacks.
-missing_other_keys() {
-    missing_keys "$1" "$2" | while read -r principal version _; do
-        is_own_principal "$3" "$principal" || echo "$principal $version"
-    done | list_keys
-}
-
-# Another service's key that only the new file has may have been removed from this host on purpose.
-only_adds_own_keys() { only_adds_keys "$1" && [ -z "$(missing_other_keys "$new/$1" "$old/$1" "$2")" ]; }
+only_adds_own_keys() { compare_keys "$1" "$2" && is_true only_adds_own; }
 
 # Other services may use the same keytab. Their keys stay, even with --force.
 protect_other_keys() {
     is_replaced "$1" && is_keytab "$old/$1" || return 0
     # A keytab that this script has put into the server's own directory is a private copy.
     if { [ "$3" != site-credentials ] || [ -n "$undo" ]; } && is_recorded "$1"; then return 0; fi
-    # ktadd appends, so the urgent step of a rotation works without klist.
-    [ "$(head -c "$(wc -c < "$old/$1")" "$new/$1" | sha256sum)" != "$(sha256sum < "$old/$1")" ] || return 0
-    command -v klist > /dev/null || fail "$2 may have the keys of other services, so nothing was installed. Install klist on $host."
-    lost=$(missing_other_keys "$old/$1" "$new/$1" "$2")
+    compare_keys "$1" "$2"
+    lost=$(answer lost)
     [ -n "$lost" ] || return 0
     [ -n "$undo" ] || fail "$2 has keys that hosts/$host/$1 lacks, so nothing was installed: $lost.
 Add them to that file with ktutil (rkt, wkt). If no service needs them, remove them on $host yourself."
@@ -214,13 +155,15 @@ Add them to that file with ktutil (rkt, wkt). If no service needs them, remove t
 
 # On a new member, a file at the path of the site's credentials belongs to another program. It stays, even with --force.
 protect_unrecorded() {
-    [ "$3" = site-credentials ] && [ ! -e "$records/$1" ] && is_replaced "$1" && ! only_adds_keys "$1" || return 0
-    if has_all_keys "$new/$1" "$old/$1"; then
+    [ "$3" = site-credentials ] && [ ! -e "$records/$1" ] && is_replaced "$1" || return 0
+    compare_keys "$1" "$2"
+    if is_true only_adds; then return 0; fi
+    if is_true is_contained; then
         echo "kept: $2, which has all the keys that are needed; copy it to the setup directory"
         rm "$new/$1"
         return
     fi
-    needed=$(missing_keys "$new/$1" "$old/$1" | list_keys)
+    needed=$(answer added)
     [ -z "$needed" ] || fail "$2 was not installed from this directory, so nothing was installed. It lacks these keys: $needed.
 Add them from hosts/$host/$1 with ktutil (rkt, wkt), and copy the result back to that file."
     fail "$2 was not installed from this directory, and differs from hosts/$host/$1, so nothing was installed.
@@ -570,6 +513,7 @@ done
 cd "$(dirname "$0")"
 [ "$(id -u)" = 0 ] || fail "run this as root"
 command -v oxkeeper > /dev/null || fail "install the Oxkeeper package first"
+oxkeeper decide --help > /dev/null 2>&1 || fail "the Oxkeeper on this host is older than this script, or does not run: upgrade its package first"
 if $certificates; then
     [ -s server.crt ] || fail "server.crt is missing: have server.csr signed, and run oxkeeper setup --import"
     [ -s ca.pem ] || fail "ca.pem is missing: name the certificate of your authority with oxkeeper setup --ca"
