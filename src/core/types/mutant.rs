@@ -181,6 +181,7 @@ pub const ALL: &[(&str, &str)] = &[
     ("half-restore-started", "a server starts although its restore was interrupted"),
     ("difference-served", "a replica keeps serving after a digest mismatch"),
     ("vote-by-number", "votes are compared only by the candidate's server ID"),
+    ("missed-vote-of-winner-ignored", "a member does not join a winner whose vote it has missed"),
     ("settled-unheard", "a LOOKING member ignores members that already have a role (ZOOKEEPER-1805)"),
     ("zxids-prove-changes", "a majority gives way to a member that has reused the zxids of its changes"),
     ("doubtful-leads", "a member that distrusts its log leads again because others still follow it"),

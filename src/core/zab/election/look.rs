@@ -93,9 +93,24 @@ impl Election {
             // An observer does not know that a pending reconfiguration gives it a vote, which a quorum may need.
             PeerState::Observing if !self.quorums.is_joining(from) => {}
             PeerState::Observing | PeerState::Following | PeerState::Leading => {
+                if self.is_missed_vote(from, note) {
+                    self.count_looking(from, note, now);
+                }
                 self.count_settled(from, note)
             }
         }
+    }
+
+    /// Whether `from` has won this round with a better vote than this member's, and has not begun a new epoch.
+    ///
+    /// Its vote has then been lost on the way. The winner may depend on this member, for example if it has counted a
+    /// server with a cloned id that it does not admit as a learner.
+    fn is_missed_vote(&self, from: ServerId, note: &Notification) -> bool {
+        let ElectionState::Looking(round) = &self.state else { return false };
+        (note.state, note.leader) == (PeerState::Leading, from)
+            && (note.election_epoch, note.peer_epoch) == (self.logical_clock, round.proposed.epoch)
+            && Candidate::of(note).beats(&round.proposed)
+            && !mutant::on("missed-vote-of-winner-ignored")
     }
 
     /// Counts the vote of another LOOKING member.
