@@ -110,6 +110,7 @@ public class TestingServer implements Closeable {
         int tick = spec.getTickTime() >= 0 ? spec.getTickTime() : new Timing2().tickTime();
         settings.put("tickTime", tick);
         settings.put("minSessionTimeout", tick);
+        settings.put("maxSessionTimeout", Integer.getInteger("oxkeeper.maxSessionTimeout", -1));
         if (spec.getMaxClientCnxns() >= 0) {
             settings.put("maxClientCnxns", spec.getMaxClientCnxns());
         }
