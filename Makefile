@@ -156,7 +156,7 @@ verdicts:   ## compare the verdicts of status, check, doctor and the data tools 
 	@packaging/setup.sh all
 	OXKEEPER_FULL=1 $(PLAIN) --test verdicts -- --nocapture --test-threads=1 $(ARGS)
 
-mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.9 in all combinations; fails if one cannot run
+mixed:      ## test mixed ensembles of Oxkeeper and Java 3.4 to 3.10 in all combinations; fails if one cannot run
 	@packaging/setup.sh all
 	OXKEEPER_FULL=1 $(PLAIN) --test interop mixed:: -- --nocapture --test-threads=1 $(ARGS)
 

@@ -303,7 +303,11 @@ other_java_peers() {
     # The scripts in tests/interop/recorded_frames/record made the recordings in tests/data with this release.
     java_set zookeeper-3.9.5 org.apache.zookeeper:zookeeper:3.9.5 $PROVIDED org.jline:jline:3.25.1 \
         '!org.apache.zookeeper:zookeeper-prometheus-metrics:3.9.4'
-    # Members of mixed ensembles: the last release of each series.
+    # Members of mixed ensembles: the last release of each series. 3.10 has another Jetty, and Netty is optional there.
+    java_set zookeeper-3.10.0 org.apache.zookeeper:zookeeper:3.10.0 commons-cli:commons-cli:1.5.0 \
+        ch.qos.logback:logback-classic:1.5.37 org.eclipse.jetty.ee10:jetty-ee10-servlet:12.1.12 \
+        com.fasterxml.jackson.core:jackson-databind:2.22.3 io.dropwizard.metrics:metrics-core:4.1.12.1 \
+        org.xerial.snappy:snappy-java:1.1.10.5 org.jline:jline:3.30.14 io.netty:netty-{handler,transport-native-epoll}:4.1.138.Final
     java_set zookeeper-3.9.7 org.apache.zookeeper:zookeeper:3.9.7 $PROVIDED org.jline:jline:3.25.1
     java_set zookeeper-3.7.2 org.apache.zookeeper:zookeeper:3.7.2 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5
     java_set zookeeper-3.6.4 org.apache.zookeeper:zookeeper:3.6.4 $PROVIDED_OLD org.xerial.snappy:snappy-java:1.1.10.5

@@ -34,6 +34,7 @@ pub fn classpath(kind: Kind) -> Result<String, Missing> {
     require_tool("java")?;
     let conf = cache::java_conf();
     let jars = match kind {
+        Kind::Java3100 => cache::jars("zookeeper-3.10.0")?.join("*"),
         Kind::Java397 => cache::jars("zookeeper-3.9.7")?.join("*"),
         Kind::Java396 => cache::jars("zookeeper-3.9.6")?.join("*"),
         Kind::Java386 => cache::jars("zookeeper-3.8.6")?.join("*"),

@@ -25,7 +25,9 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 /// A server implementation and version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Apache ZooKeeper 3.9.7, the newest release.
+    /// Apache ZooKeeper 3.10.0, the newest release.
+    Java3100,
+    /// Apache ZooKeeper 3.9.7, the last 3.9 release.
     Java397,
     /// Apache ZooKeeper 3.9.6, the reference implementation.
     Java396,

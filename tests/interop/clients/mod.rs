@@ -28,7 +28,7 @@ const OURS: Kind = Kind::Oxkeeper;
 /// Each cached version of the Java server starts, answers four-letter words, and exits on SIGTERM.
 #[test]
 fn java_servers_start_answer_and_stop() {
-    for kind in [Kind::Java396, Kind::Java386, Kind::Debian380, Kind::Java3414] {
+    for kind in [Kind::Java3100, Kind::Java396, Kind::Java386, Kind::Debian380, Kind::Java3414] {
         need!(&format!("{kind:?}"), support::java::classpath(kind));
         let mut server = Server::start(kind, &Spec::new()).expect("the server comes up");
         assert!(server.ask("srvr").contains("Mode: standalone"), "{}", server.ask("srvr"));

@@ -1,7 +1,7 @@
 //! Tests SASL authentication of every client against both kinds of server. Oxkeeper must give the same
 //! outcome as Java ZooKeeper, or a stricter one that `docs/reference/differences.md` documents.
 //!
-//! The clients are Java 3.8.6 and 3.9.6, the C client (with Cyrus SASL), kazoo, the `zookeeper-client` crate
+//! The clients are Java 3.8.6, 3.9.6 and 3.10.0, the C client (with Cyrus SASL), kazoo, the `zookeeper-client` crate
 //! and `oxkeeper shell`. Each uses the same credentials and options for both servers.
 //!
 //! The test also fails if valid credentials do not work on the Java server, because the comparison would then
@@ -315,10 +315,11 @@ fn verdict(outcome: &str) -> &str {
 /// Runs all cases with one client.
 type ClientRunner = fn(&Credentials, &BTreeMap<&str, Server>) -> Result<Outcomes, String>;
 
-fn clients() -> [(&'static str, ClientRunner); 6] {
+fn clients() -> [(&'static str, ClientRunner); 7] {
     [
         ("Java 3.8.6", |g, s| run_java(Kind::Java386, g, s)),
         ("Java 3.9.6", |g, s| run_java(Kind::Java396, g, s)),
+        ("Java 3.10.0", |g, s| run_java(Kind::Java3100, g, s)),
         ("C client", |g, s| run_login(&cache::c_sasl()?, g, s)),
         ("Rust client", |g, s| run_login(&cache::rust_client()?, g, s)),
         ("kazoo", run_kazoo),

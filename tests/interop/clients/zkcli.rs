@@ -1,6 +1,6 @@
 //! Runs scripts of zkCli commands against ZooKeeper and against Oxkeeper, and compares the transcripts.
 //!
-//! The clients are zkCli from 3.9.6, Debian's `zkCli.sh` from 3.8.0, and zkCli from 3.4.12. Each transcript
+//! The clients are zkCli from 3.10.0 and 3.9.6, Debian's `zkCli.sh` from 3.8.0, and zkCli from 3.4.12. Each transcript
 //! is taken from a fresh server, so that both servers assign the same zxids.
 
 use std::fs;
@@ -21,6 +21,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// The client that runs the script.
 #[derive(Clone, Copy)]
 enum Client {
+    /// `org.apache.zookeeper.ZooKeeperMain` from 3.10.0.
+    Main3100,
     /// `org.apache.zookeeper.ZooKeeperMain` from 3.9.6.
     Main396,
     /// Debian's `zkCli.sh` from 3.8.0, or `ZooKeeperMain` from 3.8.6 if Debian's script is not available.
@@ -32,6 +34,7 @@ enum Client {
 impl Client {
     fn command(self, address: &str) -> Result<Command, Missing> {
         let mut command = match self {
+            Self::Main3100 => java::zkcli_plain(Kind::Java3100, address)?,
             Self::Main396 => java::zkcli_plain(Kind::Java396, address)?,
             Self::Main3412 => java::zkcli_plain(Kind::Client3412, address)?,
             Self::ZkCli38 => match cache::debian_zkcli() {
@@ -111,6 +114,12 @@ fn every_command_of_zkcli_396_prints_the_same() {
         assert!(contains_line(&control, line), "the script reaches {line:?}:\n{}", control.lines.join("\n"));
     }
     assert!(control.events.len() > 20, "the script fires watches: {:?}", control.events);
+}
+
+#[test]
+fn every_command_of_zkcli_310_prints_the_same() {
+    let Some(control) = compare(Client::Main3100, &plain(), "commands.txt") else { return };
+    assert!(contains_line(&control, "Created /a/ttl"), "{}", control.lines.join("\n"));
 }
 
 #[test]

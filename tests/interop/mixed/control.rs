@@ -2,7 +2,7 @@
 //! that ZooKeeper passes the checks that Oxkeeper has to pass. Only `make mixed` runs it.
 
 use crate::mixed::cell;
-use crate::mixed::matrix::{kinds, supports};
+use crate::mixed::matrix::{CURRENT, kinds, supports};
 use crate::need;
 use crate::support::ensemble::{Plan, Security};
 use crate::support::size::is_full;
@@ -19,7 +19,7 @@ fn control(kind: Kind, security: Security) {
     // In versions 3.6 to 3.9.1, a follower may keep the transactions that it received during synchronization
     // only in memory (ZOOKEEPER-4785). They are then occasionally missing from its files, so older versions
     // get several attempts.
-    let tries = if kind == Kind::Java396 { 1 } else { 3 };
+    let tries = if CURRENT.contains(&kind) { 1 } else { 3 };
     for left in (0..tries).rev() {
         match cell::run(&plan, kind, 2) {
             Ok(shown) => return println!("{kind:?} {security:?}: {shown}"),

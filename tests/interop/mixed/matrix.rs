@@ -1,7 +1,7 @@
 //! The test matrix. A cell specifies a ZooKeeper version, the composition of the ensemble, the kind of
 //! leader, and the security between the servers.
 //!
-//! ZooKeeper 3.9.6 and 3.9.7 are tested in all 18 combinations. Each older release line, down to 3.4, is tested with and
+//! ZooKeeper 3.9.6, 3.9.7 and 3.10.0 are tested in all 18 combinations. Each older release line, down to 3.4, is tested with and
 //! without security, under both kinds of leader.
 //!
 //! A cell that cannot run is reported, and makes `make mixed` fail. `OXKEEPER_CELL` selects cells by a
@@ -34,14 +34,17 @@ enum Composition {
     Observer,
 }
 
-/// How often the leader is killed in each cell, which makes 124 kills in the full matrix.
+/// How often the leader is killed in each cell, which makes 160 kills in the full matrix.
 const KILLS: usize = 2;
 /// The number of cells that CI runs.
 pub const FEW: usize = 3;
 
+/// The releases that are tested in all combinations.
+pub const CURRENT: [Kind; 3] = [Kind::Java396, Kind::Java397, Kind::Java3100];
+
 /// Returns one version from each ZooKeeper release line that can form an ensemble with Oxkeeper.
-pub fn kinds() -> [Kind; 6] {
-    [Kind::Java396, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
+pub fn kinds() -> [Kind; 7] {
+    [Kind::Java3100, Kind::Java396, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
 }
 
 /// Returns whether this version supports `security` between servers. ZooKeeper 3.4 has no quorum TLS.
@@ -103,11 +106,11 @@ fn cells() -> Vec<Cell> {
         for led_by_us in [false, true] {
             for security in [Security::PLAIN, Security::KERBEROS, Security::TLS] {
                 let cell = |java| Cell { java, composition: made, led_by_us, security };
-                cells.extend([Kind::Java396, Kind::Java397].map(cell));
+                cells.extend(CURRENT.map(cell));
             }
         }
     }
-    for java in kinds().into_iter().skip(1) {
+    for java in kinds().into_iter().filter(|kind| !CURRENT.contains(kind)) {
         for led_by_us in [false, true] {
             if java == Kind::Java3414 {
                 // Version 3.4 differs most from Oxkeeper, so it is tested in every composition. It is also
@@ -139,13 +142,13 @@ fn few() -> [Cell; FEW] {
     [
         cell(Kind::Java396, Composition::OneOfUs, false, Security::KERBEROS),
         cell(Kind::Java396, Composition::TwoOfUs, true, Security::TLS),
-        cell(Kind::Java396, Composition::Observer, false, Security::PLAIN),
+        cell(Kind::Java3100, Composition::Observer, false, Security::PLAIN),
     ]
 }
 
 #[test]
-fn there_are_62_cells_and_more_than_60_kills() {
-    assert_eq!(cells().len(), 2 * 18 + 5 * 4 + 6);
+fn there_are_80_cells_and_more_than_60_kills() {
+    assert_eq!(cells().len(), 3 * 18 + 5 * 4 + 6);
     assert!(cells().len() * KILLS >= 60);
     let names: std::collections::BTreeSet<String> = cells().iter().map(Cell::name).collect();
     assert_eq!(names.len(), cells().len());

@@ -113,6 +113,14 @@ fn a_running_3_9_7_ensemble_is_replaced_server_by_server_and_rolled_back() {
 }
 
 #[test]
+fn a_running_3_10_ensemble_is_replaced_server_by_server_and_rolled_back() {
+    if !is_full() {
+        return skip::not_run("mixed: live migration from 3.10", "`make mixed` runs it");
+    }
+    migration_from(Kind::Java3100);
+}
+
+#[test]
 fn a_running_3_4_ensemble_is_replaced_server_by_server_and_rolled_back() {
     if !is_full() {
         return skip::not_run("mixed: live migration from 3.4", "`make mixed` runs it");

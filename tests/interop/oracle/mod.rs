@@ -1,4 +1,4 @@
-//! Differential tests that use ZooKeeper 3.9.6 as an oracle: they send the same random requests to ZooKeeper
+//! Differential tests that use ZooKeeper 3.9.6 and 3.10.0 as an oracle: they send the same random requests to ZooKeeper
 //! (the *reference*) and to Oxkeeper, and compare every byte of every reply.
 //!
 //! A script is generated from a seed. It uses several sessions and covers every op code, ACLs and identities,
@@ -68,11 +68,11 @@ struct Report {
 /// Runs scripts for one profile until `requests` requests have been sent, and adds the results to `report`.
 fn compare_profile(
     profile: Profile,
-    other: Kind,
+    kinds: [Kind; 2],
     requests: usize,
     report: &mut Report,
 ) -> Result<(), String> {
-    let mut rig = Rig::start(profile, other)?;
+    let mut rig = Rig::start(profile, kinds)?;
     let first: u64 = setting("OXKEEPER_ORACLE_SEED").and_then(|s| s.parse().ok()).unwrap_or(1);
     let mut made = 0;
     let mut found = 0;
@@ -130,9 +130,10 @@ fn explain(rig: &mut Rig, profile: Profile, script: &Script, first: &[Difference
     if let Some(d) = difference {
         let _ = writeln!(text, "  at step {}\n  java: {}\n  ours: {}", d.step, d.java, d.ours);
     }
+    let against = if rig.servers[0].kind() == Kind::Java3100 { "OXKEEPER_ORACLE_AGAINST=3.10 " } else { "" };
     let _ = writeln!(
         text,
-        "  replay: OXKEEPER_ORACLE_SEED={} OXKEEPER_ORACLE_PROFILE={profile:?} OXKEEPER_ORACLE_KEEP={} cargo test \
+        "  replay: {against}OXKEEPER_ORACLE_SEED={} OXKEEPER_ORACLE_PROFILE={profile:?} OXKEEPER_ORACLE_KEEP={} cargo test \
          --test interop oracle::replay -- --nocapture",
         script.seed,
         keep.join(",")
@@ -145,13 +146,13 @@ fn requests(default: usize) -> usize {
 }
 
 /// Runs all profiles, or only the one named in `OXKEEPER_ORACLE_PROFILE`.
-fn compare_profiles(other: Kind, total: usize) -> Report {
+fn compare_profiles(kinds: [Kind; 2], total: usize) -> Report {
     let mut report = Report::default();
     for (profile, share) in Profile::ALL.into_iter().zip([50, 20, 20, 10]) {
         match setting("OXKEEPER_ORACLE_PROFILE") {
             Some(only) if only != format!("{profile:?}") => {}
             _ => {
-                compare_profile(profile, other, total * share / 100, &mut report).expect("both servers live")
+                compare_profile(profile, kinds, total * share / 100, &mut report).expect("both servers live")
             }
         }
     }
@@ -180,14 +181,23 @@ fn java_against_java_shows_no_difference() {
         );
     }
     need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
-    conclude(&compare_profiles(Kind::Java396, requests(1000)));
+    conclude(&compare_profiles([Kind::Java396; 2], requests(1000)));
 }
 
 /// Oxkeeper answers every kind of request as ZooKeeper does, apart from the intended differences.
 #[test]
 fn oxkeeper_answers_as_java_does() {
-    need!("zookeeper-3.9.6", java::classpath(Kind::Java396));
-    let report = compare_profiles(Kind::Oxkeeper, requests(6000));
+    compare_with(Kind::Java396);
+}
+
+#[test]
+fn oxkeeper_answers_as_3_10_does() {
+    compare_with(Kind::Java3100);
+}
+
+fn compare_with(reference: Kind) {
+    need!(&format!("oracle: {reference:?}"), java::classpath(reference));
+    let report = compare_profiles([reference, Kind::Oxkeeper], requests(6000));
     conclude(&report);
     let missing = report.coverage.missing();
     assert!(missing.is_empty(), "not reached: {missing:?}");
@@ -220,7 +230,7 @@ fn every_defect_that_clients_can_see_is_found() {
         let profile = if name == "quota-ignored" { Profile::Quota } else { Profile::Full };
         let mut spec = rig::spec(profile);
         spec.env.push(("OXKEEPER_MUTANT".into(), name.into()));
-        let mut rig = Rig::with(profile, Kind::Oxkeeper, &spec).expect("both servers live");
+        let mut rig = Rig::with(profile, [Kind::Java396, Kind::Oxkeeper], &spec).expect("both servers live");
         let mut requests = 0;
         let found = (1..=40).find(|seed| {
             let script = make::script(profile, *seed, REQUESTS_PER_SCRIPT);
@@ -236,17 +246,20 @@ fn every_defect_that_clients_can_see_is_found() {
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
 
-/// Returns the kind of server that a replay compares with the reference. This is Oxkeeper, or a second
-/// ZooKeeper if `OXKEEPER_ORACLE_AGAINST=java`.
-fn under_test() -> Kind {
-    if setting("OXKEEPER_ORACLE_AGAINST").as_deref() == Some("java") { Kind::Java396 } else { Kind::Oxkeeper }
+/// Returns the reference and the server under test of a replay, which `OXKEEPER_ORACLE_AGAINST` selects.
+fn replayed_kinds() -> [Kind; 2] {
+    match setting("OXKEEPER_ORACLE_AGAINST").as_deref() {
+        Some("java") => [Kind::Java396; 2],
+        Some("3.10") => [Kind::Java3100, Kind::Oxkeeper],
+        _ => [Kind::Java396, Kind::Oxkeeper],
+    }
 }
 
 /// Replays the parts of a script that `OXKEEPER_ORACLE_KEEP` lists, and prints the lines on which the servers
 /// differ. By default, these are its first steps.
 #[test]
 fn replay() {
-    need!("a replay against ZooKeeper", java::classpath(Kind::Java396));
+    need!("a replay against ZooKeeper", java::classpath(replayed_kinds()[0]));
     let keep = setting("OXKEEPER_ORACLE_KEEP").unwrap_or_else(|| "0.0,1.0,2.0,3.0".to_owned());
     let seed = setting("OXKEEPER_ORACLE_SEED").and_then(|s| s.parse().ok()).unwrap_or(1);
     let name = setting("OXKEEPER_ORACLE_PROFILE").unwrap_or_default();
@@ -257,7 +270,7 @@ fn replay() {
         .filter_map(|(s, p)| Some((s.parse().ok()?, p.parse().ok()?)))
         .collect();
     let script = make::script(profile, seed, REQUESTS_PER_SCRIPT).keep(&atoms);
-    let mut rig = Rig::start(profile, under_test()).expect("both servers live");
+    let mut rig = Rig::start(profile, replayed_kinds()).expect("both servers live");
     let found = rig.run(&script).expect("both servers live");
     for (at, step) in script.steps.iter().enumerate() {
         println!("{at:3} {step}");

@@ -60,15 +60,15 @@ pub struct Rig {
 }
 
 impl Rig {
-    /// Starts the reference and a server of kind `other`, both with the settings of the profile.
-    pub fn start(profile: Profile, other: Kind) -> Result<Rig, String> {
-        Rig::with(profile, other, &spec(profile))
+    /// Starts the reference and the server under test, both with the settings of the profile.
+    pub fn start(profile: Profile, kinds: [Kind; 2]) -> Result<Rig, String> {
+        Rig::with(profile, kinds, &spec(profile))
     }
 
     /// Starts the reference with the settings of the profile, and a server of kind `other` with the settings
     /// `ours`.
-    pub fn with(profile: Profile, other: Kind, ours: &Spec) -> Result<Rig, String> {
-        let java = Server::start(Kind::Java396, &spec(profile))?;
+    pub fn with(profile: Profile, [reference, other]: [Kind; 2], ours: &Spec) -> Result<Rig, String> {
+        let java = Server::start(reference, &spec(profile))?;
         let ours = Server::start(other, ours)?;
         let pilots = [ScriptRunner::new(java.port())?, ScriptRunner::new(ours.port())?];
         Ok(Rig {
@@ -105,7 +105,7 @@ impl Rig {
         if self.run(&nothing).is_ok_and(|found| found.is_empty()) {
             return Ok(());
         }
-        let fresh = Rig::start(self.profile, self.servers[1].kind())?;
+        let fresh = Rig::start(self.profile, self.servers.each_ref().map(Server::kind))?;
         self.servers = fresh.servers;
         self.runners = fresh.runners;
         Ok(())

@@ -50,6 +50,16 @@ fn java_clients_connect_with_every_store_format() {
 }
 
 #[test]
+fn the_client_of_3_10_connects() {
+    need!("TLS: client of 3.10", java::classpath(Kind::Java3100));
+    let pki = Pki::new();
+    let (spec, port) = pki.spec("server.pem", "ca.pem");
+    let server = Server::start(Kind::Oxkeeper, &spec).expect("the server serves");
+    let output = java_client(&pki, Kind::Java3100, "pem", port, "/new").expect("the client ends");
+    assert!(output.contains("'x509,'CN=client"), "{output}\n{}", server.log());
+}
+
+#[test]
 fn stores_with_old_encryption_are_read() {
     need!("TLS: openssl", require_tool("openssl"));
     let pki = Pki::new();

@@ -151,6 +151,11 @@ fn java_396_and_oxkeeper_take_turns() {
 }
 
 #[test]
+fn java_310_and_oxkeeper_take_turns() {
+    take_turns(Kind::Java3100, &[Kind::Oxkeeper, Kind::Java3100, Kind::Oxkeeper], OperationSet::V39);
+}
+
+#[test]
 fn java_38_and_oxkeeper_take_turns() {
     take_turns(Kind::Java386, &[Kind::Oxkeeper, Kind::Java386, Kind::Oxkeeper], OperationSet::V39);
 }

@@ -172,8 +172,8 @@ fn a_site_that_follows_the_report_is_migrated_and_rolled_back() {
 #[test]
 fn a_plain_site_of_the_current_release_gets_a_short_report() {
     let _turn = run_beside_others();
-    for release in [Kind::Java396, Kind::Java397] {
-        need!("mixed sites: the report for 3.9", java::classpath(release));
+    for release in crate::mixed::matrix::CURRENT {
+        need!("mixed sites: the report for current releases", java::classpath(release));
         let locale = Locale::new("C").expect("a built-in locale");
         let mut hosts = Hosts::start(release, Security::PLAIN, locale).unwrap_or_else(|why| panic!("{why}"));
         hosts.wait_until_ready(1).unwrap_or_else(|why| panic!("{why}"));
