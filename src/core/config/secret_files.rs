@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use super::jaas::Jaas;
 use super::report::KeyReport;
-use super::settings::{SecretFile, Settings, TlsSide, TlsStoreSettings};
+use super::settings::{SecretFile, Settings, TlsSide};
 
 /// Returns the files that contain secrets, among both the configuration files and the files that they refer
 /// to. The result is sorted by path and has no duplicates.
@@ -40,12 +40,10 @@ pub(crate) fn collect(keys: &[KeyReport], jaas: Option<&Jaas>, settings: &Settin
 /// Returns the key store and the password files of one TLS configuration. The trust store itself is not
 /// secret, but its password is.
 fn stores(side: &TlsSide) -> Vec<(PathBuf, &'static str)> {
-    let mut files = Vec::new();
-    let phrase = |store: &TlsStoreSettings| store.password_path.clone().map(|path| (path, "a password file"));
-    files.extend(side.key_store.location.clone().map(|path| (path, "a key store")));
-    files.extend(phrase(&side.key_store));
-    files.extend(phrase(&side.trust_store));
-    files
+    let keys =
+        [&side.key_store, &side.client_key_store].into_iter().filter_map(|store| store.location.clone());
+    let passwords = side.stores().into_iter().filter_map(|store| store.password_path.clone());
+    keys.map(|path| (path, "a key store")).chain(passwords.map(|path| (path, "a password file"))).collect()
 }
 
 #[cfg(test)]

@@ -46,8 +46,8 @@ impl SideKeys {
             protocol: Some(tls.protocol),
             enabled_protocols: tls.enabled_protocols,
             ciphersuites: tls.ciphersuites,
-            key_store: tls.key_store_location,
-            trust_store: tls.trust_store_location,
+            key_store: tls.key_store.location,
+            trust_store: tls.trust_store.location,
             crl: Some(tls.crl),
         }
     }
@@ -147,11 +147,16 @@ fn check_side(given: &ParsedValues, tls: &SideKeys, side: &TlsSide, used: bool, 
     }
     let key = tls.key_store;
     if side.key_store.location.is_none() {
-        let remedy = "set this key to the file that holds the server's key and certificate";
+        let mut remedy = "set this key to the file that holds the server's key and certificate".to_owned();
+        if prefix == keys::CLIENT_TLS.prefix {
+            remedy.push_str(", or remove secureClientPort and client.portUnification");
+        }
         findings.error_for(given, key, "TLS is enabled, but no key store is configured", remedy);
     }
     let key = tls.trust_store;
-    if side.trust_store.location.is_none() && side.client_auth != ClientAuth::None {
+    // A member also opens connections, for which the separate store does not count.
+    let has_separate_store = prefix == keys::CLIENT_TLS.prefix && side.server_trust_store.location.is_some();
+    if side.trust_store.location.is_none() && !has_separate_store && side.client_auth != ClientAuth::None {
         let off = if prefix == METRICS {
             "need.client.auth=false and metricsProvider.ssl.want.client.auth=false"
         } else {

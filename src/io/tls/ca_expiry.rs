@@ -19,14 +19,16 @@ pub fn is_due(ca: &Certificate<'_>, now: i64) -> bool {
 
 /// Returns the CA that expires first among those that the presented chains depend on, but do not contain.
 pub fn limiting_ca(material: &Material) -> Option<Certificate<'_>> {
-    let mut chains = vec![material.chain_for(Purpose::SERVER), material.chain_for(Purpose::CLIENT)];
-    chains.dedup();
+    let mut purposes = vec![Purpose::SERVER, Purpose::CLIENT];
+    purposes.dedup_by_key(|purpose| material.chain_for(*purpose));
     // A renewed root in the key store does not help the peers, which have the one in the trust store.
-    let of_chain = |chain| {
-        let both_stores = material.trusted.iter().chain(&material.keys.certificates);
-        [limiting_ca_of(chain, material.trusted.iter()), limiting_ca_of(chain, both_stores)]
+    let of_chain = |purpose| {
+        let chain = material.chain_for(purpose);
+        let trusted = material.trusted_for(purpose);
+        let both_stores = trusted.iter().chain(&material.keys.certificates);
+        [limiting_ca_of(chain, trusted.iter()), limiting_ca_of(chain, both_stores)]
     };
-    chains.into_iter().flat_map(of_chain).flatten().min_by_key(|ca| ca.not_after)
+    purposes.into_iter().flat_map(of_chain).flatten().min_by_key(|ca| ca.not_after)
 }
 
 /// Always continues with the longest-lived issuer of any certificate reached so far. A CA that has been renewed or

@@ -21,7 +21,7 @@ use super::purpose::Purpose;
 use super::signature::split_public_key;
 use super::store::{self, BadStore, KeyEntry};
 use super::{hosts, pss, weak};
-use crate::config::settings::TlsStoreSettings;
+use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::os::clock;
 use crate::types::der::Der;
 
@@ -65,20 +65,37 @@ impl Request<'_> {
 #[derive(Debug, Default)]
 pub struct OwnKeys {
     keys: Vec<Arc<CertifiedKey>>,
+    /// The keys of `client.keyStore`, which replace `keys` on outgoing connections.
+    client_keys: Option<Vec<Arc<CertifiedKey>>>,
     /// The store's other certificates, which may include the root of a key's chain.
     pub(super) certificates: Vec<Vec<u8>>,
 }
 
 impl OwnKeys {
-    /// Loads the key store. Warnings are appended to `notices`.
+    /// Loads the key stores. Warnings are appended to `notices`.
     ///
     /// # Errors
     ///
-    /// Returns an error if the store cannot be read or has no usable key.
-    pub(super) fn load(
-        settings: &TlsStoreSettings,
-        notices: &mut Vec<TlsWarning>,
-    ) -> Result<OwnKeys, TlsError> {
+    /// Returns an error if a store cannot be read or has no usable key.
+    pub(super) fn load(side: &TlsSide, notices: &mut Vec<TlsWarning>) -> Result<OwnKeys, TlsError> {
+        let mut own = OwnKeys::load_store(&side.key_store, notices)?;
+        if side.client_key_store.location.is_some() {
+            let separate = OwnKeys::load_store(&side.client_key_store, notices)?;
+            own.client_keys = Some(separate.keys);
+            own.certificates.extend(separate.certificates);
+        }
+        Ok(own)
+    }
+
+    pub(super) fn has_client_store(&self) -> bool {
+        self.client_keys.is_some()
+    }
+
+    fn candidates(&self, purpose: Purpose) -> &[Arc<CertifiedKey>] {
+        self.client_keys.as_ref().filter(|_| purpose == Purpose::CLIENT).unwrap_or(&self.keys)
+    }
+
+    fn load_store(settings: &TlsStoreSettings, notices: &mut Vec<TlsWarning>) -> Result<OwnKeys, TlsError> {
         let Some(file) = &settings.location else { return Ok(OwnKeys::default()) };
         let entries = store::load(settings, file)?;
         let mut keys = Vec::new();
@@ -99,7 +116,7 @@ impl OwnKeys {
         let skipped = errors.iter().map(|error| format!("{}; only the other keys are used", error.problem));
         let warnings = skipped.chain(keys.iter().flat_map(|key| warnings(key)));
         notices.extend(warnings.map(|warning| TlsWarning::about_file(file, warning)));
-        Ok(OwnKeys { keys, certificates: entries.trusted })
+        Ok(OwnKeys { keys, client_keys: None, certificates: entries.trusted })
     }
 
     /// Returns the key that is presented for `purpose` to a peer that asks for a certificate from one of the
@@ -107,7 +124,7 @@ impl OwnKeys {
     pub(super) fn preferred(&self, purpose: Purpose, trusted: &[Vec<u8>]) -> Option<&Arc<CertifiedKey>> {
         let issuers = trusted.iter().filter_map(|der| Some(Certificate::read(der).ok()?.subject)).collect();
         let request = Request { purpose, host: None, issuers };
-        self.keys.iter().min_by_key(|key| request.suitability(key))
+        self.candidates(purpose).iter().min_by_key(|key| request.suitability(key))
     }
 
     /// Returns whether a handshake with `suite` can be signed with one of the keys.
@@ -118,14 +135,15 @@ impl OwnKeys {
     /// Returns the most suitable key that can sign with one of `schemes`, whose order breaks ties. Even an
     /// unsuitable key is presented, so that the peer can report what is wrong with it.
     fn choose(&self, request: &Request<'_>, schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        if let [only] = self.keys.as_slice() {
+        let keys = self.candidates(request.purpose);
+        if let [only] = keys {
             return Some(Arc::clone(only));
         }
         let rank = |key: &&Arc<CertifiedKey>| {
             let position = schemes.iter().position(|scheme| key.key.choose_scheme(&[*scheme]).is_some());
             (position.is_none(), request.suitability(key), position)
         };
-        self.keys.iter().min_by_key(rank).cloned()
+        keys.iter().min_by_key(rank).cloned()
     }
 }
 
@@ -146,7 +164,7 @@ impl ResolvesClientCert for OwnKeys {
     }
 
     fn has_certs(&self) -> bool {
-        !self.keys.is_empty()
+        !self.candidates(Purpose::CLIENT).is_empty()
     }
 }
 

@@ -3,6 +3,7 @@
 //! Loading succeeds or fails as a whole, so a partially loaded configuration is never used. It fails if the
 //! key does not match its certificate, or if a configured trust store contains no usable certificate.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +26,13 @@ use super::weak;
 use crate::config::settings::{TlsSide, TlsStoreSettings};
 use crate::os::clock;
 
+/// The contents of `server.trustStore`, in the form of [`Material::roots`] and [`Material::trusted`].
+#[derive(Clone)]
+pub struct IncomingTrust {
+    roots: Arc<RootCertStore>,
+    trusted: Arc<Vec<Vec<u8>>>,
+}
+
 /// The key, trusted certificates and revocation lists for one group of TLS settings.
 #[derive(Clone)]
 pub struct Material {
@@ -38,6 +46,8 @@ pub struct Material {
     pub roots: Arc<RootCertStore>,
     /// The DER encoding of every certificate in the trust store.
     pub trusted: Arc<Vec<Vec<u8>>>,
+    /// The store that replaces the trust store on incoming connections, if one is configured.
+    pub incoming: Option<IncomingTrust>,
     /// The certificate revocation lists.
     pub crls: Vec<CertificateRevocationListDer<'static>>,
     /// Warnings for the operator, one line each.
@@ -55,10 +65,14 @@ impl Material {
         check_revocation_settings(side, prefix)?;
         let mut notices = Vec::new();
         let engine = Engine::of(side, prefix)?;
-        let keys = Arc::new(OwnKeys::load(&side.key_store, &mut notices)?);
+        let keys = Arc::new(OwnKeys::load(side, &mut notices)?);
         let own = keys.preferred(Purpose::SERVER, &[]).cloned();
         let mut dropped = Vec::new();
         let (roots, trusted) = load_trust_store(&side.trust_store, &mut notices, &mut dropped)?;
+        let (separate, certificates) =
+            load_trust_store(&side.server_trust_store, &mut notices, &mut dropped)?;
+        let incoming = (!separate.is_empty())
+            .then(|| IncomingTrust { roots: Arc::new(separate), trusted: Arc::new(certificates) });
         let crls = crl::load(&side.crl_path)?;
         let mut material = Material {
             engine,
@@ -66,6 +80,7 @@ impl Material {
             certified_key: own,
             roots: Arc::new(roots),
             trusted: Arc::new(trusted),
+            incoming,
             crls,
             notices: dropped.into_iter().map(TlsNotice::DroppedRoot).collect(),
         };
@@ -75,6 +90,29 @@ impl Material {
         material.notices.extend(notices.into_iter().map(TlsNotice::Warning));
         material.notices.extend(material.coverage_notices(prefix, now));
         Ok(material)
+    }
+
+    /// Returns the material whose only trust store is the one for incoming connections.
+    pub(super) fn for_incoming(&self) -> Cow<'_, Material> {
+        match self.incoming.clone() {
+            Some(IncomingTrust { roots, trusted }) => {
+                Cow::Owned(Material { roots, trusted, incoming: None, ..self.clone() })
+            }
+            None => Cow::Borrowed(self),
+        }
+    }
+
+    /// Returns the certificates against which a peer's certificate is verified for `purpose`.
+    pub(super) fn trusted_for(&self, purpose: Purpose) -> &[Vec<u8>] {
+        self.incoming
+            .as_ref()
+            .filter(|_| purpose == Purpose::CLIENT)
+            .map_or(&self.trusted, |store| &store.trusted)
+    }
+
+    /// Returns the certificates of both trust stores.
+    fn all_trusted(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.trusted.iter().chain(self.incoming.iter().flat_map(|store| store.trusted.iter()))
     }
 
     /// Returns whether any enabled suite of an enabled version fits one of the keys. In TLS 1.2, a suite needs a key
@@ -88,15 +126,17 @@ impl Material {
         self.notices.iter().map(ToString::to_string).collect()
     }
 
-    /// Returns the certificates in the trust store and in the server's own chain.
+    /// Returns the certificates in the trust stores and in the server's own chain.
     pub(super) fn known_certificates(&self) -> impl Iterator<Item = Certificate<'_>> {
-        parse_all(self.trusted.as_slice()).chain(parse_all(self.chain_for(Purpose::SERVER)))
+        let trusted = self.all_trusted().filter_map(|der| Certificate::read(der).ok());
+        trusted.chain(parse_all(self.chain_for(Purpose::SERVER)))
     }
 
     /// Describes each CA whose certificates are refused because only another of its keys has a revocation list.
     pub(super) fn coverage_notices(&self, prefix: &str, now: i64) -> Vec<TlsNotice> {
         let algorithms = self.engine.provider.signature_verification_algorithms;
-        let Ok(lists) = Revocations::new(&self.crls, &self.trusted, algorithms) else {
+        let trusted: Vec<_> = self.all_trusted().cloned().collect();
+        let Ok(lists) = Revocations::new(&self.crls, &trusted, algorithms) else {
             return Vec::new();
         };
         let is_uncovered =
@@ -115,13 +155,14 @@ impl Material {
 
     fn revocation_notices(&self, prefix: &str, now: i64) -> Vec<TlsWarning> {
         let algorithms = self.engine.provider.signature_verification_algorithms;
-        let lists = Revocations::new(&self.crls, &self.trusted, algorithms);
+        let trusted: Vec<_> = self.all_trusted().cloned().collect();
+        let lists = Revocations::new(&self.crls, &trusted, algorithms);
         let notice = |name| {
             let text =
                 format!("the CA {name} is revoked, but remains trusted while it is in this store; remove it");
             TlsWarning::about_setting(format!("{prefix}trustStore"), text)
         };
-        lists.iter().flat_map(|lists| lists.revoked_anchors(&self.trusted, now)).map(notice).collect()
+        lists.iter().flat_map(|lists| lists.revoked_anchors(&trusted, now)).map(notice).collect()
     }
 
     fn expiry_notices(&self, prefix: &str, now: i64) -> Vec<TlsWarning> {
@@ -141,6 +182,12 @@ impl Material {
         expiry::first_to_expire(self.chain_for(Purpose::SERVER), &self.trusted)
     }
 
+    /// Like [`Material::first_to_expire`], for the chain in `client.keyStore`.
+    pub(crate) fn first_outgoing_to_expire(&self) -> Option<Certificate<'_>> {
+        let chain = self.keys.has_client_store().then(|| self.chain_for(Purpose::CLIENT))?;
+        expiry::first_to_expire(chain, self.trusted_for(Purpose::CLIENT))
+    }
+
     /// Returns [`Material::first_to_expire`] if that is an intermediate certificate.
     pub fn limiting_issuer(&self) -> Option<Certificate<'_>> {
         let own = Certificate::read(self.chain_for(Purpose::SERVER).first()?).ok()?;
@@ -155,7 +202,8 @@ impl Material {
     /// Returns whether expired lists keep every peer out. Each path needs a current list from its trust anchor.
     pub(super) fn lists_refuse_everyone(&self, now: i64) -> bool {
         let mut lists = ListStatus::of_all(&self.crls, now);
-        lists.retain(|list| self.trusts_name(&list.issuer));
+        let incoming = self.for_incoming();
+        lists.retain(|list| incoming.trusts_name(&list.issuer));
         !lists.is_empty() && lists.iter().all(|list| list.freshness == ListFreshness::Expired)
     }
 
@@ -163,7 +211,7 @@ impl Material {
     /// key store is configured.
     pub fn chain_for(&self, purpose: Purpose) -> &[CertificateDer<'static>] {
         // Only the accepting end of a connection announces the CAs that it trusts.
-        let announced = if purpose == Purpose::CLIENT { self.trusted.as_slice() } else { &[] };
+        let announced = if purpose == Purpose::CLIENT { self.trusted_for(purpose) } else { &[] };
         self.keys.preferred(purpose, announced).map_or(&[], |key| &key.cert)
     }
 }
@@ -245,6 +293,6 @@ fn expired_peers(trusted: &[Vec<u8>]) -> Vec<String> {
 /// Returns the paths of all files that `side` refers to: stores, password files and revocation lists.
 pub fn files(side: &TlsSide) -> Vec<PathBuf> {
     let of_store = |s: &TlsStoreSettings| [s.location.clone(), s.password_path.clone()];
-    let stores = of_store(&side.key_store).into_iter().chain(of_store(&side.trust_store)).flatten();
+    let stores = side.stores().into_iter().flat_map(of_store).flatten();
     stores.chain(side.crl_path.iter().cloned()).collect()
 }

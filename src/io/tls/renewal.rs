@@ -77,6 +77,7 @@ impl Kept {
         Material {
             roots: Arc::clone(&trust.roots),
             trusted: Arc::clone(&trust.trusted),
+            incoming: trust.incoming.clone(),
             crls: new.crls.clone(),
             ..keys.clone()
         }
@@ -200,7 +201,13 @@ impl Renewal {
         let Some(why) = self.defect(new, audience, now) else { return (Kept::Neither, None) };
         let passes = |kept: &Kept| self.defect(&kept.combine(&self.in_use, new), audience, now).is_none();
         let Some(kept) = Kept::ALL.into_iter().find(passes) else { return (Kept::Neither, None) };
-        let store = if kept == Kept::TrustStore { &self.side.trust_store } else { &self.side.key_store };
+        let (common, separate) = match kept {
+            Kept::TrustStore => (&self.side.trust_store, &self.side.server_trust_store),
+            _ => (&self.side.key_store, &self.side.client_key_store),
+        };
+        // The separate stores have no part in the verification of the server's role.
+        let is_separate = separate.location.is_some() && chain_defect(new, &[Purpose::SERVER], now).is_none();
+        let store = if is_separate { separate } else { common };
         let error = TlsError {
             file: store.location.clone(),
             problem: format!("with this file, peers would reject this server's certificate: {why}"),

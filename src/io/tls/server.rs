@@ -135,6 +135,8 @@ struct LoadedTlsConfig {
     config: Arc<ServerConfig>,
     /// `None` if client certificates are not requested (`clientAuth=none`) and there are no revocation lists.
     trust: Option<Arc<Trust>>,
+    /// The trust store of outgoing connections, if `trust` has another.
+    outgoing_trust: Option<Arc<Trust>>,
     members: MemberIdentities,
     identity_warning: Once,
 }
@@ -219,19 +221,19 @@ impl ServerTls {
         self.material.load_full()
     }
 
-    /// Returns the trust store and the revocation lists in use.
-    pub(crate) fn trust(&self) -> Option<Arc<Trust>> {
-        self.current.load().trust.clone()
+    /// Returns the trust stores in use, with their revocation lists.
+    pub(crate) fn trusts(&self) -> Vec<Arc<Trust>> {
+        let current = self.current.load();
+        current.trust.iter().chain(&current.outgoing_trust).cloned().collect()
     }
 
     pub(crate) fn peers(&self) -> &CertifiedPeers {
         &self.peers
     }
 
-    /// Returns whether `other` reads the same key store and the same trust store.
+    /// Returns whether `other` reads the same key stores and the same trust stores.
     pub(crate) fn has_same_stores(&self, other: &ServerTls) -> bool {
-        self.side.key_store.location == other.side.key_store.location
-            && self.side.trust_store.location == other.side.trust_store.location
+        self.side.stores().map(|store| &store.location) == other.side.stores().map(|store| &store.location)
     }
 
     /// Returns why the current files are not in use, if that is the case. Waits for a reload in progress.
@@ -388,6 +390,8 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Load
         .map_err(|e| {
             TlsError::config(format!("{prefix}*: {e}"), "check the enabled protocols and cipher suites")
         })?;
+    let outgoing_trust = material.incoming.as_ref().and_then(|_| Trust::new(material).ok());
+    let material = &*material.for_incoming();
     let (verifier, trust) = match side.client_auth {
         ClientAuth::None if material.crls.is_empty() => (WebPkiClientVerifier::no_client_auth(), None),
         // The lists still apply to outgoing connections and to the other ports.
@@ -421,6 +425,7 @@ fn configure(side: &TlsSide, role: &TlsRole, material: &Material) -> Result<Load
     Ok(LoadedTlsConfig {
         config: Arc::new(config),
         trust,
+        outgoing_trust,
         members: role.members(side, material)?,
         identity_warning: Once::new(),
     })

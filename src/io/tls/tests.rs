@@ -177,6 +177,35 @@ async fn mutual_authentication_yields_the_client_identity() {
 }
 
 #[tokio::test]
+async fn the_separate_stores_replace_the_common_ones_in_their_direction_only() {
+    let bench = TlsFixture::new();
+    let clients = authority("the clients' authority");
+    let mut server = bench.server();
+    server.server_trust_store.location = Some(bench.write("clients.pem", &clients.pem));
+    let mut client = bench.client();
+    assert!(handshake(&server, &client).await.0.is_err(), "the common store is not used as well");
+
+    let key = bench.write("outgoing.pem", &clients.issue("outgoing", &[LOOPBACK], |_| ()));
+    client.client_key_store.location = Some(key.clone());
+    server.client_key_store.location = Some(key);
+    client.server_trust_store = server.server_trust_store.clone();
+    let (identity, talk) = handshake(&server, &client).await;
+    assert_eq!(identity.unwrap().unwrap().name, "CN=outgoing");
+    talk.unwrap();
+
+    let purposes = [purpose::Purpose::SERVER, purpose::Purpose::CLIENT];
+    let defect = |side: &TlsSide| {
+        let material = material::Material::load(side, "ssl.quorum.").unwrap();
+        members::chain_defect(&material, &purposes, crate::os::clock::wall_ms() / 1000)
+    };
+    assert_eq!(defect(&server), None);
+    assert!(defect(&TlsSide { client_key_store: Default::default(), ..server.clone() }).is_some());
+
+    server.trust_store = Default::default();
+    assert!(handshake(&server, &client).await.0.is_ok(), "a client port needs no common trust store");
+}
+
+#[tokio::test]
 async fn only_the_listed_versions_are_negotiated() {
     let bench = TlsFixture::new();
     let server = bench.server();
@@ -649,7 +678,7 @@ async fn only_a_revocation_by_its_own_ca_ends_an_open_connection() {
     let enforce = |list: String| {
         let side = TlsSide { crl_path: vec![bench.write("list.pem", &list)], ..bench.server() };
         let other_port = ServerTls::new(&side, TlsRole::Client).unwrap().0;
-        server.peers().enforce(&[other_port.trust().unwrap()]).len()
+        server.peers().enforce(&other_port.trusts()).len()
     };
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     let (accepted, connected) =

@@ -52,6 +52,8 @@ pub struct Trust {
     algorithms: WebPkiSupportedAlgorithms,
     /// The certificates in the trust store that have name constraints.
     constrained: Vec<Vec<u8>>,
+    /// Verifies the certificates of connecting peers, if they have a trust store of their own.
+    incoming: Option<Arc<Trust>>,
 }
 
 impl std::fmt::Debug for Trust {
@@ -92,6 +94,7 @@ impl Trust {
             paths: PathBuilder::new(Arc::new(authorities)),
             algorithms,
             constrained: material.trusted.iter().filter(limited).cloned().collect(),
+            incoming: material.incoming.as_ref().map(|_| Trust::new(&material.for_incoming())).transpose()?,
         };
         if trust.has_lists() {
             trust.add_own_issuers(material);
@@ -143,6 +146,9 @@ impl Trust {
         now: UnixTime,
         purpose: Purpose,
     ) -> Result<(), Error> {
+        if let Some(incoming) = self.incoming.as_ref().filter(|_| purpose == Purpose::CLIENT) {
+            return incoming.verify(shown, issuers, now, purpose);
+        }
         let seconds = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
         if self.is_pinned(shown) {
             return Ok(check_validity_period(&parse(shown)?, seconds)?);

@@ -44,7 +44,15 @@ pub const CURRENT: [Kind; 3] = [Kind::Java396, Kind::Java397, Kind::Java3100];
 
 /// Returns one version from each ZooKeeper release line that can form an ensemble with Oxkeeper.
 pub fn kinds() -> [Kind; 7] {
-    [Kind::Java3100, Kind::Java396, Kind::Java386, Kind::Java372, Kind::Java364, Kind::Java3510, Kind::Java3414]
+    [
+        Kind::Java3100,
+        Kind::Java396,
+        Kind::Java386,
+        Kind::Java372,
+        Kind::Java364,
+        Kind::Java3510,
+        Kind::Java3414,
+    ]
 }
 
 /// Returns whether this version supports `security` between servers. ZooKeeper 3.4 has no quorum TLS.

@@ -17,6 +17,7 @@ mod migration;
 mod observers;
 mod reconfiguration;
 mod root_digest;
+mod separate_stores;
 mod session;
 mod sites;
 mod workload;

@@ -136,7 +136,13 @@ impl Draft {
     /// Makes `settings` name the new versions of the files that connections of members and clients need.
     pub(super) fn redirect(&self, settings: &mut Settings) {
         let paths = [&mut settings.tls.quorum, &mut settings.tls.client].into_iter().flat_map(|tls| {
-            let stores = [&mut tls.key_store, &mut tls.trust_store].into_iter();
+            let stores = [
+                &mut tls.key_store,
+                &mut tls.trust_store,
+                &mut tls.client_key_store,
+                &mut tls.server_trust_store,
+            ]
+            .into_iter();
             let paths = stores.flat_map(|store| store.location.iter_mut().chain(&mut store.password_path));
             paths.chain(&mut tls.crl_path)
         });

@@ -159,7 +159,7 @@ const INTRODUCTION: &str = "# Configuration keys
 
 <!-- Generated from the tables in src/core/config/keys. Do not edit. -->
 
-These are the keys of Apache ZooKeeper 3.9 and those that Oxkeeper adds, which `oxkeeper keys` also
+These are the keys of Apache ZooKeeper 3.9 and 3.10, and those that Oxkeeper adds, which `oxkeeper keys` also
 prints. A change to a key that is marked
 \"Reloadable\" takes effect on `systemctl reload oxkeeper` or SIGHUP. All other keys need a restart.
 

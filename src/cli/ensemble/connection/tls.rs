@@ -133,7 +133,8 @@ fn is_configured(host: &str, settings: &Settings) -> bool {
 
 /// Derives a client's TLS settings from those of a server.
 fn from_server_settings(settings: &Settings) -> TlsSide {
-    let mut side = settings.tls.client.clone();
+    let client_key_store = settings.tls.command_key_store.clone();
+    let mut side = TlsSide { client_key_store, ..settings.tls.client.clone() }.for_client();
     if side.trust_store.location.is_none() {
         side.trust_store = settings.tls.quorum.trust_store.clone();
     }

@@ -89,6 +89,7 @@ table! {
             "kerberos.removeRealmFromPrincipal" "zookeeper.kerberos.removeRealmFromPrincipal" BOOL, "false" "" WORKS, "Remove the @REALM part of a principal when deriving its SASL id.";
         KERBEROS_MIN_RE_LOGIN_TIME_MS: i64 =
             "kerberos.minReLoginTimeMs" "zookeeper.kerberos.minReLoginTimeMs" long(0), "60000" "ms" KeySupport::NotImplemented("the interval between attempts is not configurable"), "Minimum time between two attempts to authenticate to the KDC.";
+        "kerberos.shutdownTimeoutMs" "zookeeper.kerberos.shutdownTimeoutMs" long(0), "5000" "ms" no_effect("a shutdown does not wait for the renewal of tickets"), "Time that ZooKeeper waits at shutdown for the thread that renews its ticket.";
         SECURITY_AUTH_TO_LOCAL: String =
             "security.auth_to_local" "zookeeper.security.auth_to_local" TEXT, "DEFAULT" "" WORKS, "Rules that map a Kerberos principal to a short name, in the syntax used by MIT Kerberos \
                  and Hadoop. A principal that matches no rule keeps its full name.";

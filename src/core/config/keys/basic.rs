@@ -40,6 +40,6 @@ table! {
         ZNODE_CONTAINER_MAX_PER_MINUTE: i64 =
             "" "znode.container.maxPerMinute" from(1), "10000" "deletes/min" WORKS, "Maximum number of containers and TTL znodes deleted per minute.";
         ZNODE_CONTAINER_MAX_NEVER_USED_INTERVAL_MS: i64 =
-            "" "znode.container.maxNeverUsedIntervalMs" long(0), "0" "ms" WORKS, "Delete a container that has never had a child after this time. 0 keeps such containers forever.";
+            "" "znode.container.maxNeverUsedIntervalMs" long(0), "0" "ms" WORKS, "Delete a container that has never had a child after this time. 0 keeps such containers forever. The default of ZooKeeper 3.10 is 300000.";
     }
 }

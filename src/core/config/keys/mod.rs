@@ -319,7 +319,7 @@ mod tests {
 
     use super::*;
 
-    /// The name and system property of every key in ZooKeeper 3.9.5 and on its master branch.
+    /// The name and system property of every key in ZooKeeper 3.9.5 to 3.10.0.
     const REFERENCE: &str = include_str!("../../../../tests/data/config-keys.txt");
 
     #[test]

@@ -5,7 +5,7 @@ use super::row::*;
 const NO_JVM: KeySupport = no_effect("Oxkeeper does not run in a JVM");
 const PAUSES: KeySupport = no_effect("Oxkeeper always monitors its own pauses");
 const RESERVED: KeySupport =
-    no_effect("the key belongs to a later ZooKeeper release, and 3.9 does not read it either");
+    no_effect("Oxkeeper keeps the behavior of ZooKeeper 3.9, which does not read this key");
 const SUMMARIES: KeySupport = no_effect("metrics are recorded directly, without worker threads or a queue");
 const PATHS: KeySupport = no_effect("Oxkeeper does not keep per-path statistics");
 const TESTS: &str = "the key is meant only for ZooKeeper's own tests";

@@ -24,6 +24,15 @@ const NO_DETECTION: KeySupport = KeySupport::NoMeaning(
 );
 const PROTOCOLS: ConfigValueKind = word(&["TLS", "TLSv1.1", "TLSv1.2", "TLSv1.3"]);
 
+/// Handles for the keys of one key store or trust store.
+#[derive(Debug)]
+pub struct StoreKeys {
+    pub location: TypedKey<PathBuf>,
+    pub password: TypedKey<Secret>,
+    pub password_path: TypedKey<PathBuf>,
+    pub kind: TypedKey<String>,
+}
+
 /// Handles for the TLS keys under one prefix, either [`CLIENT_TLS`] or [`QUORUM_TLS`].
 #[derive(Debug)]
 pub struct TlsKeys {
@@ -31,14 +40,10 @@ pub struct TlsKeys {
     pub protocol: TypedKey<String>,
     pub enabled_protocols: TypedKey<Vec<String>>,
     pub ciphersuites: TypedKey<Vec<String>>,
-    pub key_store_location: TypedKey<PathBuf>,
-    pub key_store_password: TypedKey<Secret>,
-    pub key_store_password_path: TypedKey<PathBuf>,
-    pub key_store_type: TypedKey<String>,
-    pub trust_store_location: TypedKey<PathBuf>,
-    pub trust_store_password: TypedKey<Secret>,
-    pub trust_store_password_path: TypedKey<PathBuf>,
-    pub trust_store_type: TypedKey<String>,
+    pub key_store: StoreKeys,
+    pub trust_store: StoreKeys,
+    pub client_key_store: StoreKeys,
+    pub server_trust_store: StoreKeys,
     pub context_supplier_class: TypedKey<String>,
     pub hostname_verification: TypedKey<bool>,
     pub client_hostname_verification: TypedKey<bool>,
@@ -53,19 +58,27 @@ pub struct TlsKeys {
 
 impl TlsKeys {
     /// Returns the entries of all fields, in the order in which the documentation lists them.
-    const fn entries(&self) -> [Key; 21] {
+    const fn entries(&self) -> [Key; 29] {
         [
             *self.protocol.entry(),
             *self.enabled_protocols.entry(),
             *self.ciphersuites.entry(),
-            *self.key_store_location.entry(),
-            *self.key_store_password.entry(),
-            *self.key_store_password_path.entry(),
-            *self.key_store_type.entry(),
-            *self.trust_store_location.entry(),
-            *self.trust_store_password.entry(),
-            *self.trust_store_password_path.entry(),
-            *self.trust_store_type.entry(),
+            *self.key_store.location.entry(),
+            *self.key_store.password.entry(),
+            *self.key_store.password_path.entry(),
+            *self.key_store.kind.entry(),
+            *self.trust_store.location.entry(),
+            *self.trust_store.password.entry(),
+            *self.trust_store.password_path.entry(),
+            *self.trust_store.kind.entry(),
+            *self.client_key_store.location.entry(),
+            *self.client_key_store.password.entry(),
+            *self.client_key_store.password_path.entry(),
+            *self.client_key_store.kind.entry(),
+            *self.server_trust_store.location.entry(),
+            *self.server_trust_store.password.entry(),
+            *self.server_trust_store.password_path.entry(),
+            *self.server_trust_store.kind.entry(),
             *self.context_supplier_class.entry(),
             *self.hostname_verification.entry(),
             *self.client_hostname_verification.entry(),
@@ -119,87 +132,29 @@ macro_rules! side {
                 $status,
                 "Cipher suites to accept, by their Java names and in order of preference."
             ),
-            key_store_location: row!(
+            key_store: store!(
                 $area,
                 $p,
-                "keyStore.location",
-                PATH,
-                "",
-                "",
-                $status,
+                "keyStore",
+                "key store",
                 "File that holds this server's private key and certificate chain."
             ),
-            key_store_password: row!(
+            trust_store: store!($area, $p, "trustStore", "trust store", "File that holds the trusted certificates."),
+            client_key_store: store!(
                 $area,
                 $p,
-                "keyStore.password",
-                SECRET,
-                "",
-                "",
-                $status,
-                "Password of the key store."
+                "client.keyStore",
+                "key store for outgoing connections",
+                "File with the key and certificate chain to present on outgoing connections, instead of keyStore. \
+                 This key comes from ZooKeeper 3.10."
             ),
-            key_store_password_path: row!(
+            server_trust_store: store!(
                 $area,
                 $p,
-                "keyStore.passwordPath",
-                PATH,
-                "",
-                "",
-                $status,
-                "File that holds the password of the key store. Takes precedence over keyStore.password."
-            ),
-            key_store_type: row!(
-                $area,
-                $p,
-                "keyStore.type",
-                STORES,
-                "",
-                "",
-                $status,
-                "Format of the key store. Optional, because the content determines it. BCFKS is not \
-                 supported."
-            ),
-            trust_store_location: row!(
-                $area,
-                $p,
-                "trustStore.location",
-                PATH,
-                "",
-                "",
-                $status,
-                "File that holds the trusted certificates."
-            ),
-            trust_store_password: row!(
-                $area,
-                $p,
-                "trustStore.password",
-                SECRET,
-                "",
-                "",
-                $status,
-                "Password of the trust store."
-            ),
-            trust_store_password_path: row!(
-                $area,
-                $p,
-                "trustStore.passwordPath",
-                PATH,
-                "",
-                "",
-                $status,
-                "File that holds the password of the trust store. Takes precedence over trustStore.password."
-            ),
-            trust_store_type: row!(
-                $area,
-                $p,
-                "trustStore.type",
-                STORES,
-                "",
-                "",
-                $status,
-                "Format of the trust store. Optional, because the content determines it. BCFKS is not \
-                 supported."
+                "server.trustStore",
+                "trust store for incoming connections",
+                "File with the certificates to trust on incoming connections, instead of trustStore. This key comes \
+                 from ZooKeeper 3.10."
             ),
             context_supplier_class: row!(
                 $area,
@@ -315,6 +270,27 @@ macro_rules! side {
     };
 }
 
+/// Expands to the [`StoreKeys`] of the store `$name`. `$doc` describes its location.
+macro_rules! store {
+    ($area:expr, $p:literal, $name:literal, $what:literal, $doc:literal) => {
+        StoreKeys {
+            location: store!(@row $area, $p, $name, ".location", PATH, $doc),
+            password: store!(@row $area, $p, $name, ".password", SECRET, concat!("Password of the ", $what, ".")),
+            password_path: store!(@row $area, $p, $name, ".passwordPath", PATH, concat!(
+                "File that holds the password of the ", $what, ". Takes precedence over ", $name, ".password."
+            )),
+            kind: store!(@row $area, $p, $name, ".type", STORES, concat!(
+                "Format of the ", $what, ". Optional, because the content determines it. BCFKS is not supported."
+            )),
+        }
+    };
+    (@row $area:expr, $p:literal, $name:literal, $field:literal, $kind:expr, $doc:expr) => {
+        TypedKey::new(&entry!(
+            $area, concat!($p, $name, $field), concat!("zookeeper.", $p, $name, $field), $kind, "", "", WORKS, $doc
+        ))
+    };
+}
+
 macro_rules! row {
     ($area:expr, $p:literal, $name:literal, $kind:expr, $default:literal, $unit:literal, $status:expr, $($mark:ident,)* $doc:literal) => {
         TypedKey::new(
@@ -329,22 +305,16 @@ pub const CLIENT_TLS: TlsKeys = side!(Area::TlsClient, "ssl.", WORKS, NO_DETECTI
 /// The keys `ssl.quorum.*`.
 pub(crate) const QUORUM_TLS: TlsKeys = side!(Area::TlsQuorum, "ssl.quorum.", WORKS, WORKS, "true", "true");
 
-const CLIENT_KEYS: [Key; 21] = CLIENT_TLS.entries();
-const QUORUM_KEYS: [Key; 21] = QUORUM_TLS.entries();
+const CLIENT_KEYS: [Key; 29] = CLIENT_TLS.entries();
+const QUORUM_KEYS: [Key; 29] = QUORUM_TLS.entries();
 
 /// The TLS keys that are not part of the set that `ssl.` and `ssl.quorum.` have in common.
 mod single {
     use super::super::row::*;
 
-    const SERVER_TRUST_STORE: KeySupport = KeySupport::Refused(
-        "Oxkeeper has no separate trust store for incoming connections, and would trust other CAs than this one \
-         has; set this store as ssl.trustStore.* for clients, or as ssl.quorum.trustStore.* for members, where it \
-         also needs the CA of their server certificates",
-    );
-    const CLIENT_KEY_STORE: KeySupport = KeySupport::Refused(
-        "Oxkeeper has no separate key store for outgoing connections; if members connect with this key, add it to \
-         ssl.quorum.keyStore.location, which must then be a PKCS#12 or JKS store",
-    );
+    /// If a mistyped key were only unknown, the server would fall back to the common store and trust other CAs.
+    const MISTYPED: KeySupport =
+        KeySupport::Refused("the settings of a store are location, password, passwordPath and type");
 
     table! {
         Area::TlsClient => {
@@ -369,8 +339,8 @@ mod single {
                 "fips-mode" "zookeeper.fips-mode" BOOL, "true" "" WORKS, "If you set this key to true, DIGEST-MD5 is disabled. If you leave it unset, \
                      DIGEST-MD5 stays available, even though the default is true. A FIPS build always \
                      disables DIGEST-MD5.";
-            "ssl.server.trustStore.<setting>" "zookeeper.ssl.server.trustStore.<setting>" SECRET, "" "" SERVER_TRUST_STORE, "Separate trust store for incoming connections, in ZooKeeper after 3.9.";
-            "ssl.client.keyStore.<setting>" "zookeeper.ssl.client.keyStore.<setting>" SECRET, "" "" CLIENT_KEY_STORE, "Separate key store for outgoing connections, in ZooKeeper after 3.9.";
+            "ssl.server.trustStore.<setting>" "zookeeper.ssl.server.trustStore.<setting>" SECRET, "" "" MISTYPED, "Any other setting of the trust store for incoming connections.";
+            "ssl.client.keyStore.<setting>" "zookeeper.ssl.client.keyStore.<setting>" SECRET, "" "" MISTYPED, "Any other setting of the key store for outgoing connections.";
         }
         Area::TlsQuorum => {
             SSL_QUORUM: bool =
@@ -380,8 +350,8 @@ mod single {
             SSL_QUORUM_RELOAD_CERT_FILES: bool =
                 "sslQuorumReloadCertFiles" "" BOOL, "true" "" WORKS, "Reload the key store, trust store and revocation lists used between servers when their \
                      files change.";
-            "ssl.quorum.server.trustStore.<setting>" "zookeeper.ssl.quorum.server.trustStore.<setting>" SECRET, "" "" SERVER_TRUST_STORE, "Separate trust store for incoming connections, in ZooKeeper after 3.9.";
-            "ssl.quorum.client.keyStore.<setting>" "zookeeper.ssl.quorum.client.keyStore.<setting>" SECRET, "" "" CLIENT_KEY_STORE, "Separate key store for outgoing connections, in ZooKeeper after 3.9.";
+            "ssl.quorum.server.trustStore.<setting>" "zookeeper.ssl.quorum.server.trustStore.<setting>" SECRET, "" "" MISTYPED, "Any other setting of the trust store for incoming connections.";
+            "ssl.quorum.client.keyStore.<setting>" "zookeeper.ssl.quorum.client.keyStore.<setting>" SECRET, "" "" MISTYPED, "Any other setting of the key store for outgoing connections.";
         }
     }
 }

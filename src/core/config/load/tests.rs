@@ -57,26 +57,30 @@ fn with(lines: &str) -> String {
 }
 
 #[test]
-fn separate_stores_for_the_two_roles_of_tls_prevent_a_start() {
+fn separate_stores_for_the_two_roles_of_tls_are_read_and_a_mistyped_key_prevents_a_start() {
     // The admin server uses the members' stores.
     let tls = with(
-        "secureClientPort=2281\nssl.keyStore.location=/k.pem\nssl.trustStore.location=/t.pem\nadmin.forceHttps=true\n\
-         ssl.quorum.keyStore.location=/k.pem\nssl.quorum.trustStore.location=/t.pem",
+        "secureClientPort=2281\nssl.keyStore.location=/k.pem\nssl.server.trustStore.location=/in.pem\n\
+         ssl.client.keyStore.location=/out.pem\nadmin.forceHttps=true\nssl.quorum.keyStore.location=/k.pem\n\
+         ssl.quorum.trustStore.location=/t.pem\nssl.quorum.client.keyStore.location=/member.pem",
     );
+    let read = load_text(&tls).settings.expect("valid").tls;
+    assert_eq!(read.client.server_trust_store.location, Some("/in.pem".into()));
+    assert_eq!(read.client.client_key_store.location, None);
+    assert_eq!(read.command_key_store.location, Some("/out.pem".into()));
+    assert_eq!(read.quorum.for_client().key_store.location, Some("/member.pem".into()));
     for store in
         ["server.trustStore", "client.keyStore", "quorum.server.trustStore", "quorum.client.keyStore"]
     {
-        for field in ["location", "password", "passwordPath", "type"] {
+        for (field, starts) in [("password", true), ("pasword", false)] {
             let line = format!("ssl.{store}.{field}=hunter2");
             let as_property = load_files(&[("/c/zoo.cfg", &tls)], &[], &[&format!("-Dzookeeper.{line}")]);
             assert_eq!(errors(&with(&line)), [""; 0], "without TLS");
             for loaded in [load_text(&format!("{tls}{line}")), as_property] {
-                assert!(loaded.settings.is_none(), "{line}");
-                assert!(texts(&loaded, Severity::Error).concat().contains("has no separate"), "{line}");
+                assert_eq!(loaded.settings.is_some(), starts, "{line}");
                 assert!(!format!("{:?} {:?}", loaded.keys, loaded.findings).contains("hunter2"), "{line}");
             }
         }
-        assert_eq!(errors(&format!("{tls}ssl.{store}.location=")), [""; 0]);
     }
 }
 

@@ -47,6 +47,17 @@ pub struct TlsStoreSettings {
     pub kind: Option<StoreKind>,
 }
 
+impl TlsStoreSettings {
+    fn read(given: &ParsedValues, store: &keys::StoreKeys) -> Self {
+        TlsStoreSettings {
+            location: given.path(store.location),
+            password: given.secret(store.password).unwrap_or_default(),
+            password_path: given.path(store.password_path),
+            kind: kind_of(&given.word(store.kind)),
+        }
+    }
+}
+
 /// The TLS configuration for one kind of connection: client, quorum or metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsSide {
@@ -60,6 +71,10 @@ pub struct TlsSide {
     pub key_store: TlsStoreSettings,
     /// `trustStore.*`.
     pub trust_store: TlsStoreSettings,
+    /// `client.keyStore.*`. If it has a location, outgoing connections use it instead of `key_store`.
+    pub client_key_store: TlsStoreSettings,
+    /// `server.trustStore.*`. If it has a location, incoming connections use it instead of `trust_store`.
+    pub server_trust_store: TlsStoreSettings,
     /// `hostnameVerification`.
     pub hostname_verification: bool,
     /// `clientHostnameVerification`.
@@ -102,7 +117,21 @@ impl TlsSide {
                 }
             }
         }
-        Ok(TlsSide::read(&given, &keys::CLIENT_TLS))
+        Ok(TlsSide::read(&given, &keys::CLIENT_TLS).for_client())
+    }
+
+    /// Leaves a key store and a trust store: those that a program needs which only opens connections.
+    #[must_use]
+    pub fn for_client(mut self) -> TlsSide {
+        let separate = std::mem::take(&mut self.client_key_store);
+        if separate.location.is_some() {
+            self.key_store = separate;
+        }
+        TlsSide { server_trust_store: TlsStoreSettings::default(), ..self }
+    }
+
+    pub fn stores(&self) -> [&TlsStoreSettings; 4] {
+        [&self.key_store, &self.trust_store, &self.client_key_store, &self.server_trust_store]
     }
 
     /// Builds the TLS configuration of the metrics listener, which has fewer keys (`metricsProvider.ssl.*`).
@@ -131,6 +160,8 @@ impl TlsSide {
                 password_path: None,
                 kind: kind_of(&given.word(keys::METRICS_PROVIDER_SSL_TRUST_STORE_TYPE)),
             },
+            client_key_store: TlsStoreSettings::default(),
+            server_trust_store: TlsStoreSettings::default(),
             hostname_verification: false,
             client_hostname_verification: false,
             allow_reverse_dns_lookup: false,
@@ -149,18 +180,10 @@ impl TlsSide {
             protocol: given.text(tls.protocol),
             enabled_protocols: given.list(tls.enabled_protocols),
             ciphersuites: given.list(tls.ciphersuites),
-            key_store: TlsStoreSettings {
-                location: given.path(tls.key_store_location),
-                password: given.secret(tls.key_store_password).unwrap_or_default(),
-                password_path: given.path(tls.key_store_password_path),
-                kind: kind_of(&given.word(tls.key_store_type)),
-            },
-            trust_store: TlsStoreSettings {
-                location: given.path(tls.trust_store_location),
-                password: given.secret(tls.trust_store_password).unwrap_or_default(),
-                password_path: given.path(tls.trust_store_password_path),
-                kind: kind_of(&given.word(tls.trust_store_type)),
-            },
+            key_store: TlsStoreSettings::read(given, &tls.key_store),
+            trust_store: TlsStoreSettings::read(given, &tls.trust_store),
+            client_key_store: TlsStoreSettings::read(given, &tls.client_key_store),
+            server_trust_store: TlsStoreSettings::read(given, &tls.server_trust_store),
             hostname_verification: given.flag(tls.hostname_verification),
             client_hostname_verification: given.flag(tls.client_hostname_verification),
             allow_reverse_dns_lookup: given.flag(tls.allow_reverse_dns_lookup),
@@ -196,12 +219,17 @@ pub struct TlsSettings {
     pub client: TlsSide,
     /// `ssl.quorum.*`.
     pub quorum: TlsSide,
+    /// `ssl.client.keyStore.*`. It is not part of `client`, because only the commands connect to a client port, and the
+    /// server need not be able to read it.
+    pub command_key_store: TlsStoreSettings,
 }
 
 impl TlsSettings {
     pub(super) fn read(given: &ParsedValues) -> Self {
+        let mut client = TlsSide::read(given, &keys::CLIENT_TLS);
         TlsSettings {
-            client: TlsSide::read(given, &keys::CLIENT_TLS),
+            command_key_store: std::mem::take(&mut client.client_key_store),
+            client,
             quorum: TlsSide::read(given, &keys::QUORUM_TLS),
         }
     }

@@ -56,7 +56,7 @@ use super::failure::ServerFailure;
 use crate::auth::Providers;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
-use crate::config::settings::{AdminAuth, AdminSettings, ClientAuth};
+use crate::config::settings::{AdminAuth, AdminSettings, ClientAuth, TlsSide, TlsStoreSettings};
 use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
@@ -203,7 +203,12 @@ fn load_tls(settings: &Settings) -> Result<Option<Arc<ServerTls>>, ServerFailure
     if !admin.port_unification && !admin.force_https {
         return Ok(None);
     }
-    let mut side = settings.tls.quorum.clone();
+    // ZooKeeper 3.10 does not use the separate stores here either.
+    let mut side = TlsSide {
+        client_key_store: TlsStoreSettings::default(),
+        server_trust_store: TlsStoreSettings::default(),
+        ..settings.tls.quorum.clone()
+    };
     side.client_auth = match admin {
         admin if admin.need_client_auth => ClientAuth::Need,
         admin if admin.auth.x509 => ClientAuth::Want,

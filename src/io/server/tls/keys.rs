@@ -63,7 +63,7 @@ impl TlsKeys {
     fn enforce_revocations(&self) {
         // The lock is held throughout, so that a concurrent call cannot bring older lists back.
         let ports = self.ports.lock();
-        let trusts: Vec<_> = ports.iter().filter_map(|port| port.tls.trust()).collect();
+        let trusts: Vec<_> = ports.iter().flat_map(|port| port.tls.trusts()).collect();
         for port in ports.iter() {
             for subject in BTreeSet::from_iter(port.tls.peers().enforce(&trusts)) {
                 warn!(port = port.name, ?subject, "tls: closed the connections of a revoked certificate");
@@ -89,10 +89,11 @@ impl TlsKeys {
     /// Returns the name of each port that has a certificate, and the expiry of its chain as Unix time in
     /// seconds.
     pub(crate) fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
-        self.ports()
-            .iter()
-            .filter_map(|port| Some((port.name, port.tls.material().first_to_expire()?.not_after)))
-            .collect()
+        let expiry = |material: Arc<Material>| {
+            let chains = material.first_to_expire().into_iter().chain(material.first_outgoing_to_expire());
+            chains.map(|certificate| certificate.not_after).min()
+        };
+        self.ports().iter().filter_map(|port| Some((port.name, expiry(port.tls.material())?))).collect()
     }
 
     /// Returns the certificates and revocation lists that have expired or expire soon. This does not block.
@@ -101,7 +102,12 @@ impl TlsKeys {
         let mut all = Vec::new();
         for port in self.ports() {
             let material = port.tls.material();
-            all.extend(expiry_problem(port.name, &material, now));
+            let which = if material.limiting_issuer().is_some() { "an intermediate" } else { "the" };
+            let own =
+                [(which, material.first_to_expire()), ("an outgoing", material.first_outgoing_to_expire())];
+            all.extend(
+                own.into_iter().filter_map(|(which, first)| expiry_problem(port.name, which, &first?, now)),
+            );
             all.extend(ca_problem(port.name, &material, now));
             let lists = ListStatus::of_all(&material.crls, now);
             all.extend(lists.iter().filter_map(|list| list_problem(port.name, list)));
@@ -120,7 +126,7 @@ impl TlsKeys {
         let mut all: Vec<_> = self.refusals().collect();
         let doubts = self.ports().into_iter().filter_map(|port| port.tls.doubt());
         all.extend(doubts.map(|why| Problem::caused_by(ProblemKind::CertificateSuspect, why)));
-        let trusts = self.ports().into_iter().filter_map(|port| port.tls.trust());
+        let trusts = self.ports().into_iter().flat_map(|port| port.tls.trusts());
         let revoked: BTreeSet<_> =
             trusts.flat_map(|trust| trust.revoked_anchors(clock::wall_ms() / 1000)).collect();
         all.extend(revoked.iter().map(|name| Problem::caused_by(ProblemKind::TrustedCaRevoked, name)));
@@ -167,13 +173,11 @@ fn ca_problem(port: &str, material: &Material, now: i64) -> Option<Problem> {
     Some(Problem::new(ProblemKind::CaExpiring, format!("the CA of the {port} port's certificate {when}")))
 }
 
-fn expiry_problem(port: &str, material: &Material, now: i64) -> Option<Problem> {
-    let certificate = material.first_to_expire()?;
+fn expiry_problem(port: &str, which: &str, certificate: &Certificate<'_>, now: i64) -> Option<Problem> {
     // Short-lived certificates are typically renewed when a third of their lifetime is left.
     let notice = EXPIRY_WARNING_SECONDS.min((certificate.not_after - certificate.not_before) / 4);
     let left = Some(certificate.not_after - now).filter(|left| *left < notice)?;
     let kind = if left < 0 { ProblemKind::CertificateExpired } else { ProblemKind::CertificateExpiring };
     let when = describe_expiry(left);
-    let which = if material.limiting_issuer().is_some() { "an intermediate" } else { "the" };
     Some(Problem::new(kind, format!("{which} certificate of the {port} port {when}")))
 }

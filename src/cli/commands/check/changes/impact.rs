@@ -72,7 +72,7 @@ const GRANTING: &str = "
 const CLIENT_TLS: &str = "
     ssl.protocol ssl.enabledProtocols ssl.ciphersuites ssl.keyStore.location ssl.trustStore.location ssl.clientAuth
     ssl.hostnameVerification ssl.clientHostnameVerification ssl.allowedNames ssl.crl ssl.crlPath ssl.authProvider
-    netty.server.outstandingHandshake.limit";
+    ssl.server.trustStore.location netty.server.outstandingHandshake.limit";
 
 /// `tickTime` and the server lines take effect on clients through `maxSessionTimeout` and the ports, which the plan lists
 /// as changes of their own. Lost four-letter words are reported without facts.
@@ -87,6 +87,11 @@ const HARMLESS: &str = "
     requireKerberosConfig java.security.krb5.kdc client.certReload netty.server.earlyDropSecureConnectionHandshakes
     ssl.keyStore.password ssl.keyStore.passwordPath ssl.keyStore.type ssl.trustStore.password ssl.trustStore.passwordPath
     ssl.trustStore.type
+    ssl.client.keyStore.location ssl.client.keyStore.password ssl.client.keyStore.passwordPath ssl.client.keyStore.type
+    ssl.server.trustStore.password ssl.server.trustStore.passwordPath ssl.server.trustStore.type
+    ssl.quorum.client.keyStore.location ssl.quorum.client.keyStore.password ssl.quorum.client.keyStore.passwordPath
+    ssl.quorum.client.keyStore.type ssl.quorum.server.trustStore.location ssl.quorum.server.trustStore.password
+    ssl.quorum.server.trustStore.passwordPath ssl.quorum.server.trustStore.type
     initLimit syncLimit connectToLearnerMasterLimit electionAlg quorumListenOnAllIPs multiAddress.enabled server.<id>
     group.<gid> weight.<sid> commitLogCount snapshotSizeFactor fastleader.minNotificationInterval
     fastleader.maxNotificationInterval leader.maxTimeToWaitForEpoch electionHoldMs peerSilenceMs sessionLeases
