@@ -104,6 +104,11 @@ pub enum Event<'a> {
         /// data length.
         times: usize,
     },
+    /// A transaction, or a part of one, has created or deleted TTL znodes.
+    TtlNodes {
+        created: u64,
+        deleted: u64,
+    },
     /// A transaction was applied, and its client was answered. Consecutive transactions with identical
     /// statistics are reported as one event, no later than the end of their round.
     Applied {

@@ -73,6 +73,7 @@ use acl::AclTable;
 use apply::{CloseProgress, MultiProgress};
 use node::ROOT;
 use owners::Owners;
+pub(crate) use owners::TtlCounts;
 use quota::QuotaPaths;
 use snapshot::SnapshotTracker;
 use std::collections::VecDeque;
@@ -358,6 +359,10 @@ impl Tree {
     /// Returns the IDs of the sessions that own ephemeral nodes, in ascending order.
     pub fn ephemeral_sessions(&self) -> impl Iterator<Item = i64> + '_ {
         self.owners.sessions()
+    }
+
+    pub(crate) fn ttl_counts(&self) -> TtlCounts {
+        self.owners.ttl_counts()
     }
 
     /// Returns the total number of ephemeral nodes.

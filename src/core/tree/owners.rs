@@ -19,6 +19,14 @@ pub(super) struct Owners {
     latches: BTreeMap<i64, usize>,
     containers: BTreeSet<u32>,
     ttls: BTreeSet<u32>,
+    ttl_counts: TtlCounts,
+}
+
+/// How many TTL nodes have ever been added to a tree, and removed from it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct TtlCounts {
+    pub(crate) created: u64,
+    pub(crate) deleted: u64,
 }
 
 impl Owners {
@@ -39,7 +47,7 @@ impl Owners {
                 self.containers.insert(id);
             }
             Owner::Ttl(_) => {
-                self.ttls.insert(id);
+                self.ttl_counts.created += u64::from(self.ttls.insert(id));
             }
         }
     }
@@ -67,9 +75,13 @@ impl Owners {
                 self.containers.remove(&id);
             }
             Owner::Ttl(_) => {
-                self.ttls.remove(&id);
+                self.ttl_counts.deleted += u64::from(self.ttls.remove(&id));
             }
         }
+    }
+
+    pub(super) fn ttl_counts(&self) -> TtlCounts {
+        self.ttl_counts
     }
 
     pub(super) fn of_session(&self, session: i64) -> impl Iterator<Item = u32> + '_ {

@@ -361,7 +361,9 @@ mod tests {
         };
         let java: Vec<_> = series(java).into_iter().filter(|line| !empty(line)).collect();
         let text = exposition(&metrics, &gauges);
-        assert_eq!(series(&text), java);
+        let ours: Vec<_> =
+            series(&text).into_iter().filter(|line| !crate::metrics::is_new_in_3_10(line)).collect();
+        assert_eq!(ours, java);
         let help = "# HELP process_open_fds Number of open file descriptors.";
         assert!(text.lines().any(|l| l == help));
     }

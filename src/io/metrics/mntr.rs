@@ -165,6 +165,7 @@ mod tests {
         let mut java: Vec<_> = java.map(|(key, _)| key).filter(|key| !of_java_machine(key)).collect();
         let ours = printed(&metrics, &gauges);
         let mut ours: Vec<_> = ours.iter().map(|(key, _)| key.as_str()).collect();
+        ours.retain(|key| !crate::metrics::is_new_in_3_10(key));
         java.sort_unstable();
         ours.sort_unstable();
         for (ours, java) in ours.iter().zip(&java) {

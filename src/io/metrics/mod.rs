@@ -87,11 +87,17 @@ pub(crate) use window::QuantileWindow;
 #[cfg(test)]
 pub(crate) use {kinds::Kind, table::Row};
 
+/// Returns whether a line of output is about a counter that the recordings of ZooKeeper 3.9 lack.
+#[cfg(test)]
+pub(crate) fn is_new_in_3_10(line: &str) -> bool {
+    line.contains("op_count_") || line.contains("ttl_node_")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The name and the kind of every metric of ZooKeeper 3.9.5. Metrics that describe the JVM have the kind
+    /// The name and the kind of every metric of ZooKeeper 3.9.5 and 3.10.0. Metrics that describe the JVM have the kind
     /// `jvm`.
     const NAMES: &str = include_str!("../../../tests/data/metrics.txt");
 

@@ -77,7 +77,7 @@ The package includes [alert rules](alerts.md) and a Grafana dashboard.
 
 ## ZooKeeper's metrics
 
-The names, types, labels and quantiles match ZooKeeper 3.9.5. For a summary, the type column lists the exported quantiles.
+The names, types, labels and quantiles match ZooKeeper 3.9.5, with the counters that 3.10 adds. For a summary, the type column lists the exported quantiles.
 
 Many names refer to ZooKeeper's request processors, which Oxkeeper does not have. The descriptions say what Oxkeeper measures
 instead, and use these terms:

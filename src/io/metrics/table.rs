@@ -2,7 +2,7 @@
 //!
 //! Each metric's name, kind and description are defined only here. The rows are in the order in which a
 //! standalone ZooKeeper 3.9.5 prints them in `mntr`. That order is an accident of Java's hashing, but keeping
-//! it makes the two outputs easy to compare.
+//! it makes the two outputs easy to compare. The counters that 3.10 adds follow the others.
 //!
 //! # Invariants
 //!
@@ -243,6 +243,32 @@ metrics! {
         sync_processor_request_queued: "Number of transactions that this server queued for its log, as leader or standalone server.",
         tls_handshake_exceeded: "Number of TLS handshakes that were refused because too many were already in progress.",
         revalidate_count: "Number of session revalidation requests from learners that this server handled as leader.",
+        ttl_node_created_count: "Number of TTL znodes that were created while this server was serving.",
+        ttl_node_deleted_count: "Number of TTL znodes that expired or were deleted while this server was serving.",
+        op_count_total: "The sum of the other `op_count_*` counters.",
+        op_count_add_watch: "Number of addWatch requests that this server answered.",
+        op_count_check: "Number of check requests that this server answered.",
+        op_count_check_watches: "Number of checkWatches requests that this server answered.",
+        op_count_close_session: "Number of closeSession requests that this server answered.",
+        op_count_create: "Number of create requests that this server answered.",
+        op_count_create_session: "Number of sessions that clients opened on this server.",
+        op_count_delete: "Number of delete requests that this server answered.",
+        op_count_exists: "Number of exists requests that this server answered.",
+        op_count_get_acl: "Number of getACL requests that this server answered.",
+        op_count_get_all_children_number: "Number of getAllChildrenNumber requests that this server answered.",
+        op_count_get_children: "Number of getChildren requests that this server answered.",
+        op_count_get_data: "Number of getData requests that this server answered.",
+        op_count_get_ephemerals: "Number of getEphemerals requests that this server answered.",
+        op_count_multi: "Number of multi requests that this server answered.",
+        op_count_multi_read: "Number of multiRead requests that this server answered.",
+        op_count_ping: "Number of ping requests that this server answered.",
+        op_count_reconfig: "Number of reconfig requests that this server answered.",
+        op_count_remove_watches: "Number of removeWatches requests that this server answered.",
+        op_count_set_acl: "Number of setACL requests that this server answered.",
+        op_count_set_data: "Number of setData requests that this server answered.",
+        op_count_set_watches: "Number of setWatches requests that this server answered.",
+        op_count_sync: "Number of sync requests that this server answered.",
+        op_count_who_am_i: "Number of whoAmI requests that this server answered.",
     }
     counter_sets {
         quota_exceeded_error_per_namespace: "Number of writes that were refused because they would exceed a hard quota, by top-level znode.",

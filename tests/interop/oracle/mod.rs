@@ -23,6 +23,7 @@ use crate::need;
 use crate::support;
 
 mod control;
+mod counters;
 mod coverage;
 mod decode;
 mod differences;

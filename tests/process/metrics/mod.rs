@@ -19,7 +19,7 @@ use flate2::read::GzDecoder;
 pub const PROVIDER: &str =
     "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 
-/// All metrics of ZooKeeper 3.9.5 with their kinds. Metrics of the JVM have the kind `jvm`.
+/// All metrics of ZooKeeper 3.9.5 and 3.10.0 with their kinds. Metrics of the JVM have the kind `jvm`.
 pub const NAMES: &str = include_str!("../../data/metrics.txt");
 
 /// An HTTP response.

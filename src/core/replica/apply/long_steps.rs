@@ -12,7 +12,7 @@
 
 use super::Applier;
 use super::in_progress::{CommittedTxn, InProgress, LongRead, LongTxn, Unanswered};
-use super::written::{parts_written, paths_deleted};
+use super::written::{parts_written, paths_deleted, report_ttl_nodes};
 use crate::error::Code;
 use crate::limits::OUTGOING_HARD;
 use crate::replica::conn::ConnPhase;
@@ -45,6 +45,7 @@ impl Applier {
         // The store was unlocked since the last step, so a connection thread may have added a watch.
         self.has_watchers = None;
         let mut changes = self.changes(shared);
+        let ttl_counts = store.tree.ttl_counts();
         match &pending.record.txn {
             Txn::Multi(parts) => {
                 let (done, results) = store.tree.apply_multi_batch(header, parts, most, &mut changes);
@@ -57,6 +58,7 @@ impl Applier {
                     parts_written(shared, batch);
                 }
                 cx.meter.charge(batch.len() as u64);
+                report_ttl_nodes(shared, ttl_counts, store.tree.ttl_counts());
             }
             Txn::CloseSession { paths } => {
                 let listed = paths.as_deref().unwrap_or_default();

@@ -3,7 +3,7 @@
 
 use super::held::ClaimResult;
 use super::in_progress::{CommittedTxn, InProgress, LongTxn, Unanswered, is_long};
-use super::written::{apply_cost, report_written};
+use super::written::{apply_cost, report_ttl_nodes, report_written};
 use super::{Applier, reply};
 use crate::error::Code;
 use crate::proto::MultiCursor;
@@ -66,7 +66,9 @@ impl Applier {
         let acl_before =
             if shared.audited() { audit::acl_before_txn(&store.tree, &record.txn) } else { None };
         let before = store.tree.node_count();
+        let ttl_counts = store.tree.ttl_counts();
         let applied = store.tree.apply(&record.header, &record.txn, &mut changes);
+        report_ttl_nodes(shared, ttl_counts, store.tree.ttl_counts());
         cx.meter.charge(apply_cost(&record.txn, before.saturating_sub(store.tree.node_count())));
         let outstanding = cx.proposer.mark_applied(record.header.zxid);
         // The digest is checked before anything is sent, so that no client sees an event or a result from a

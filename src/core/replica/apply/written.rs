@@ -3,6 +3,7 @@
 use crate::limits::BYTES_PER_UNIT;
 use crate::replica::observe::Event;
 use crate::replica::shared::Shared;
+use crate::tree::TtlCounts;
 use crate::txn::{SubTxn, Txn};
 use crate::types::path;
 
@@ -32,6 +33,15 @@ pub(super) fn report_written(shared: &Shared, txn: &Txn) {
                 report(path, bytes, 1);
             }
         }
+    }
+}
+
+pub(super) fn report_ttl_nodes(shared: &Shared, before: TtlCounts, after: TtlCounts) {
+    if after != before {
+        shared.note(&Event::TtlNodes {
+            created: after.created - before.created,
+            deleted: after.deleted - before.deleted,
+        });
     }
 }
 

@@ -3,7 +3,7 @@
 //!
 //! The recordings are in `tests/data/fourlw`. The `empty-*` files come from a freshly started standalone
 //! server, and the `used-*` files come from that server after two sessions had used it. The only permitted
-//! difference is the build information in the version string.
+//! differences are the build information in the version string, and the counters that 3.10 adds.
 
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
@@ -249,7 +249,8 @@ fn used() -> Fixture {
 }
 
 fn text(word: Word, server: &Fixture) -> String {
-    render(word, server, usize::MAX)
+    let text = render(word, server, usize::MAX);
+    text.split_inclusive('\n').filter(|line| !crate::metrics::is_new_in_3_10(line)).collect()
 }
 
 #[test]

@@ -30,7 +30,7 @@ use crate::limits::{FREED_AT_ONCE, REPEATED_LOG_LINES};
 use crate::lineage::IGNORED_DIGEST;
 use crate::metrics::Metrics;
 use crate::os::clock;
-use crate::proto::EventKind;
+use crate::proto::{EventKind, OpCode};
 use crate::replica::{Conn, Event, HoldEvent, Observe, SessionEvent, operation_of};
 use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
@@ -257,7 +257,10 @@ impl Observer {
             self.notices.identified(conn);
         }
         match what {
-            SessionEvent::Opened => debug!(session = %id, "session opened"),
+            SessionEvent::Opened => {
+                self.request_metrics.count_operation(OpCode::CreateSession);
+                debug!(session = %id, "session opened");
+            }
             SessionEvent::Renewed => {
                 self.metrics.connection_revalidate_count.inc();
                 debug!(session = %id, "session renewed");
@@ -289,6 +292,7 @@ impl Observe for Observer {
         match *event {
             Event::Answered { conn, op, path, code, ref stages, bytes } => {
                 self.request_metrics.answered(conn, op, path, stages, bytes);
+                self.request_metrics.count_operation(op);
                 self.metrics.decisions.count(operation_of(op), code);
                 self.notices.answered(conn, op, path, bytes);
                 if code == Code::Ok {
@@ -296,6 +300,10 @@ impl Observe for Observer {
                 }
             }
             Event::Written { path, bytes, times } => self.request_metrics.written(path, bytes, times),
+            Event::TtlNodes { created, deleted } => {
+                self.metrics.ttl_node_created_count.add(created);
+                self.metrics.ttl_node_deleted_count.add(deleted);
+            }
             Event::Applied { applied, times } => self.request_metrics.applied(applied, times),
             Event::Begins(work) => self.request_metrics.begins(work),
             Event::Ends(work) => self.request_metrics.ends(work),

@@ -92,6 +92,42 @@ impl RequestMetrics {
         }
     }
 
+    /// Counts an operation, whatever its result (`FinalRequestProcessor.incrementOpCount`).
+    #[inline]
+    pub(crate) fn count_operation(&self, op: OpCode) {
+        let metrics = &self.metrics;
+        let counter = match op {
+            OpCode::AddWatch => &metrics.op_count_add_watch,
+            OpCode::Check => &metrics.op_count_check,
+            OpCode::CheckWatches => &metrics.op_count_check_watches,
+            OpCode::CloseSession => &metrics.op_count_close_session,
+            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
+                &metrics.op_count_create
+            }
+            OpCode::CreateSession => &metrics.op_count_create_session,
+            OpCode::Delete | OpCode::DeleteContainer => &metrics.op_count_delete,
+            OpCode::Exists => &metrics.op_count_exists,
+            OpCode::GetAcl => &metrics.op_count_get_acl,
+            OpCode::GetAllChildrenNumber => &metrics.op_count_get_all_children_number,
+            OpCode::GetChildren | OpCode::GetChildren2 => &metrics.op_count_get_children,
+            OpCode::GetData => &metrics.op_count_get_data,
+            OpCode::GetEphemerals => &metrics.op_count_get_ephemerals,
+            OpCode::Multi => &metrics.op_count_multi,
+            OpCode::MultiRead => &metrics.op_count_multi_read,
+            OpCode::Ping => &metrics.op_count_ping,
+            OpCode::Reconfig => &metrics.op_count_reconfig,
+            OpCode::RemoveWatches => &metrics.op_count_remove_watches,
+            OpCode::SetAcl => &metrics.op_count_set_acl,
+            OpCode::SetData => &metrics.op_count_set_data,
+            OpCode::SetWatches | OpCode::SetWatches2 => &metrics.op_count_set_watches,
+            OpCode::Sync => &metrics.op_count_sync,
+            OpCode::WhoAmI => &metrics.op_count_who_am_i,
+            OpCode::Auth | OpCode::Sasl => return,
+        };
+        counter.inc();
+        metrics.op_count_total.inc();
+    }
+
     /// Records the size of a read (path, data and stat) under its top-level path (`DataTree.updateReadStat`).
     #[inline]
     pub(crate) fn read_by_namespace(&self, op: OpCode, path: &str, bytes: usize) {
