@@ -8,15 +8,54 @@
 //! * A protocol version is enabled only if at least one of its cipher suites is enabled. TLS 1.2 and TLS 1.3
 //!   have no suites in common.
 
-use std::sync::Arc;
+use std::io;
+use std::sync::{Arc, LazyLock};
 
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
+use rustls::crypto::{CipherSuiteCommon, CryptoProvider, aws_lc_rs};
+use rustls::{SupportedCipherSuite, SupportedProtocolVersion, Tls12CipherSuite};
 
 use super::error::TlsError;
 use super::fips::FIPS;
 use crate::config::settings::TlsSide;
 use crate::config::tls_names;
+
+/// The number of records that a TLS 1.2 connection may send. That version cannot change its key, so the connection ends
+/// then.
+///
+/// rustls allows AES-GCM 2^24 records, which a busy connection sends within hours. It assumes that each has 16 KiB,
+/// whereas most of ours have about 100 bytes. An observer's advantage in telling the ciphertext from random data is at
+/// most `blocks^2 / 2^129`, which at this limit is 2^-43 for such records, and 2^-29 after 16 PiB of full ones.
+const TLS12_RECORDS: u64 = 1 << 40;
+
+/// The provider's TLS 1.2 suites, with a limit of at least [`TLS12_RECORDS`].
+static TLS12_SUITES: LazyLock<Vec<Tls12CipherSuite>> = LazyLock::new(|| {
+    let raise = |suite| match suite {
+        SupportedCipherSuite::Tls12(suite) => {
+            Some(with_record_limit(suite, suite.common.confidentiality_limit.max(TLS12_RECORDS)))
+        }
+        SupportedCipherSuite::Tls13(_) => None,
+    };
+    aws_lc_rs::default_provider().cipher_suites.into_iter().filter_map(raise).collect()
+});
+
+pub(super) fn with_record_limit(suite: &Tls12CipherSuite, confidentiality_limit: u64) -> Tls12CipherSuite {
+    Tls12CipherSuite { common: CipherSuiteCommon { confidentiality_limit, ..suite.common }, ..*suite }
+}
+
+pub(super) fn is_record_limit(error: &io::Error) -> bool {
+    error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>())
+        == Some(&rustls::Error::EncryptError)
+}
+
+/// Logs the cause if a write has failed at the limit of records. The library's own error does not name it.
+pub(crate) fn warn_at_record_limit(error: &io::Error) {
+    if is_record_limit(error) {
+        tracing::warn!(
+            "tls: closed a TLS 1.2 connection that has sent the {TLS12_RECORDS} records that one key may protect; its \
+             peer can reconnect, and TLS 1.3 has no such limit"
+        );
+    }
+}
 
 /// The crypto provider and protocol versions for one group of TLS settings.
 #[derive(Debug, Clone)]
@@ -37,6 +76,11 @@ impl Engine {
     /// use an uncertified algorithm.
     pub(crate) fn of(side: &TlsSide, prefix: &str) -> Result<Engine, TlsError> {
         let mut provider = aws_lc_rs::default_provider();
+        for suite in &mut provider.cipher_suites {
+            if let Some(raised) = TLS12_SUITES.iter().find(|raised| raised.common.suite == suite.suite()) {
+                *suite = SupportedCipherSuite::Tls12(raised);
+            }
+        }
         let asked: Vec<&str> = side.ciphersuites.iter().map(|s| s.trim()).filter(|s| !s.is_empty()).collect();
         if !asked.is_empty() {
             // Keep the configured order, because it is the server's order of preference. Suites that rustls
@@ -113,6 +157,22 @@ mod tests {
         assert!(engine.provider.fips());
         let names: Vec<String> = engine.provider.cipher_suites.iter().map(java_name).collect();
         assert!(names.iter().all(|name| name.contains("_GCM_")), "{names:?}");
+    }
+
+    #[test]
+    fn no_suite_ends_a_tls_1_2_connection_early_and_tls_1_3_keeps_its_key_updates() {
+        for listed in ["", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"] {
+            for suite in &Engine::of(&side("", listed), "ssl.").unwrap().provider.cipher_suites {
+                match suite {
+                    SupportedCipherSuite::Tls12(own) => {
+                        assert!(own.common.confidentiality_limit >= 1 << 40, "{own:?}")
+                    }
+                    SupportedCipherSuite::Tls13(own) => {
+                        assert_ne!(own.common.confidentiality_limit, TLS12_RECORDS)
+                    }
+                }
+            }
+        }
     }
 
     #[test]

@@ -31,6 +31,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
 use super::client::ClientTls;
+use super::engine::warn_at_record_limit;
 use super::error::TlsError;
 use super::hosts::server_name;
 use super::members::{self, LapseDetector};
@@ -257,7 +258,9 @@ impl AsyncWrite for PeerStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, from: &[u8]) -> Poll<std::io::Result<usize>> {
         match self.get_mut() {
             PeerStream::Plain(stream) => Pin::new(stream).poll_write(cx, from),
-            PeerStream::Tls(stream) => Pin::new(stream).poll_write(cx, from),
+            PeerStream::Tls(stream) => {
+                Pin::new(stream).poll_write(cx, from).map(|written| written.inspect_err(warn_at_record_limit))
+            }
         }
     }
 

@@ -206,6 +206,31 @@ async fn the_separate_stores_replace_the_common_ones_in_their_direction_only() {
 }
 
 #[tokio::test]
+async fn the_error_at_the_limit_of_records_is_recognized() {
+    let bench = TlsFixture::new();
+    let side = TlsSide { enabled_protocols: vec!["TLSv1.2".to_owned()], ..bench.client() };
+    let mut material = material::Material::load(&side, "ssl.").unwrap();
+    for suite in &mut std::sync::Arc::make_mut(&mut material.engine.provider).cipher_suites {
+        if let rustls::SupportedCipherSuite::Tls12(own) = suite {
+            *own = Box::leak(Box::new(engine::with_record_limit(own, 8)));
+        }
+    }
+    let client = ClientTls::new(&side, &TlsRole::Client).unwrap().0;
+    client.install(&material).unwrap();
+    let server = ServerTls::new(&bench.server(), TlsRole::Client).unwrap().0;
+    let (ours, theirs) = tokio::io::duplex(64 << 10);
+    let (_accepted, stream) =
+        tokio::join!(server.accept(ours, peer_address()), client.connect(theirs, "localhost"));
+    let mut stream = stream.unwrap();
+    // The handshake has used one record.
+    for _ in 0..7 {
+        stream.write_all(b"x").await.unwrap();
+    }
+    assert!(engine::is_record_limit(&stream.write_all(b"x").await.unwrap_err()));
+    assert!(!engine::is_record_limit(&std::io::ErrorKind::BrokenPipe.into()));
+}
+
+#[tokio::test]
 async fn only_the_listed_versions_are_negotiated() {
     let bench = TlsFixture::new();
     let server = bench.server();

@@ -8,6 +8,7 @@ mod clients;
 mod http;
 mod identities;
 mod key_root;
+mod long_connection;
 mod quorum;
 mod refused;
 mod rotate;

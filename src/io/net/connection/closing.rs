@@ -48,6 +48,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
         let conn = self.registration.id().0;
         // The service, which knows the client, logs all but routine closes too, at a limited rate.
         debug!(%peer, conn, "connection closed: {why}");
+        if let CloseReason::Io(error) = why {
+            crate::tls::engine::warn_at_record_limit(error);
+        }
         match why {
             CloseReason::PeerClosed | CloseReason::Io(_) => self.service.count(NetEvent::Dropped),
             CloseReason::Idle => self.service.count(NetEvent::Expired),
