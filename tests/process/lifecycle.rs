@@ -49,6 +49,18 @@ fn sigterm_and_sigint_exit_with_status_0_and_keep_the_data() {
 }
 
 #[test]
+fn the_server_survives_the_signals_that_a_jvm_survives() {
+    let mut server = start(&Spec::new());
+    let mut client = Wire::connect(server.port(), 10_000).expect("a session");
+    for signal in [Signal::PIPE, Signal::USR2, Signal::XFSZ, Signal::QUIT] {
+        server.process().signal(signal);
+    }
+    server.logged("`oxkeeper report`");
+    assert_eq!(client.create("/after", b"x", 0).expect("a reply"), 0);
+    assert_eq!(server.stop().and_then(|status| status.code()), Some(0));
+}
+
+#[test]
 fn a_running_server_answers_four_letter_words() {
     let server = start(&Spec::new());
     assert_eq!(server.ask("ruok"), "imok");

@@ -1,11 +1,36 @@
 //! Handles the signals that ask the server to shut down or to reload its configuration.
 //!
 //! The handlers must be installed before the server accepts connections. From then on, these signals are
-//! never lost and never trigger their default action of killing the process.
+//! never lost and never trigger their default action of killing the process. The server also survives every signal
+//! that a JVM survives, because runbooks and cluster managers send them.
 
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+/// Keeps the process alive through SIGQUIT, SIGUSR2, SIGXFSZ and the real-time signal that Java's I/O uses. Rust's
+/// runtime already ignores SIGPIPE. This starts no thread, so it can precede everything else.
+///
+/// # Errors
+///
+/// Returns an error if a handler cannot be installed.
+pub fn survive_what_a_jvm_survives() -> io::Result<()> {
+    // tokio never removes a handler, so the runtime is needed only to install them.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let _inside = runtime.enter();
+    [libc::SIGQUIT, libc::SIGUSR2, libc::SIGXFSZ, libc::SIGRTMAX() - 2]
+        .into_iter()
+        .try_for_each(|number| signal(SignalKind::from_raw(number)).map(drop))
+}
+
+async fn answer_thread_dump_requests(mut quit: Signal) {
+    while quit.recv().await.is_some() {
+        tracing::warn!(
+            "received SIGQUIT, with which jstack asks a JVM for its threads; the server goes on, and `oxkeeper report` \
+             collects its state"
+        );
+    }
+}
 
 /// A signal that asks the server to shut down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +73,7 @@ impl Signals {
     ///
     /// Returns an error if a handler cannot be installed.
     pub(crate) fn new() -> io::Result<Signals> {
+        tokio::spawn(answer_thread_dump_requests(signal(SignalKind::quit())?));
         Ok(Signals {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,

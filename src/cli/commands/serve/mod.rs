@@ -176,6 +176,11 @@ pub(crate) fn run(args: &ServeArgs) -> ExitStatus {
 
 /// Runs `oxkeeper serve` with the overrides of the container's entry point, and returns the exit status.
 pub(crate) fn run_with(args: &ServeArgs, additions: &ContainerOverrides) -> ExitStatus {
+    if let Err(why) = crate::os::signal::survive_what_a_jvm_survives() {
+        eprintln!(
+            "oxkeeper serve: cannot handle signals, so a request for a thread dump may end the server: {why}"
+        );
+    }
     if crate::os::memory::is_address_space_limited() {
         crate::kerberos::c_heap::use_one_arena();
     }
