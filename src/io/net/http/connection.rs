@@ -114,6 +114,8 @@ pub(super) async fn run<S>(
     let mut builder = http1::Builder::new();
     // Disable hyper's own header timeout, because `ConnectionDeadline` covers all phases.
     builder.max_buf_size(HTTP_HEAD_BYTES).max_headers(HTTP_HEADERS).header_read_timeout(None);
+    // Probes that pipe a request into `nc` or `socat` close their sending side before they read the answer.
+    builder.half_close(true);
     let mut connection = builder.serve_connection(TokioIo::new(stream), service);
     let asked = tokio::select! {
         // An error here affects only this client, and hyper has already sent it an error status if possible.

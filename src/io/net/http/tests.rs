@@ -113,6 +113,19 @@ fn a_request_is_answered_and_forwarding_headers_change_nothing() {
 }
 
 #[test]
+fn a_request_is_answered_after_its_sender_has_half_closed() {
+    let port = port();
+    for _ in 0..20 {
+        let mut stream = port.connect();
+        stream.write_all(b"GET /a HTTP/1.1\r\nhost: x\r\n\r\n").unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+}
+
+#[test]
 fn malformed_and_oversized_requests_are_refused_before_the_site_is_asked() {
     let port = port();
     let long = "x".repeat(HTTP_HEAD_BYTES + 1000);
