@@ -17,12 +17,15 @@ use rustix::process::Signal;
 
 use crate::need;
 use crate::support::dirs::Dir;
+use crate::support::ensemble::group::SETTLE;
+use crate::support::ensemble::{Group, Plan, Security, site};
 use crate::support::kdc::Realm;
 use crate::support::pki::require_tool;
 use crate::support::pki::{PASSWORD, Pki};
 use crate::support::process::{self, Process};
+use crate::support::raw_client::Wire;
 use crate::support::skip::Missing;
-use crate::support::{fourlw, ox, ports, wait};
+use crate::support::{Kind, fourlw, ox, ports, wait};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -197,6 +200,46 @@ fn the_server_does_all_its_work_in_the_sandbox_of_the_unit() {
 #[test]
 fn the_server_does_all_its_work_with_the_filter_for_old_systemd() {
     exercise_server_in_sandbox("old-systemd.conf");
+}
+
+/// A member silently does without some calls if they fail, so this test traces it instead of filtering them.
+#[test]
+fn the_filter_for_old_systemd_allows_every_call_of_a_secured_member() {
+    need!("the calls of a member", require_tool("strace").and(site::available()));
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]).secured(Security { clients: false, ..Security::FULL });
+    plan.lines.push("snapCount=20".to_owned());
+    let mut group = Group::start(&plan).unwrap();
+    let traced = group.follower().unwrap();
+    let dir = Dir::new("calls");
+    let summary = dir.path().join("summary");
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-c", "-o"]).arg(&summary);
+    strace.args(["-p", &group.member(traced).pid().unwrap().to_string()]);
+    let mut strace = Process::start_on_real_kernel(strace, &dir.path().join("log")).unwrap();
+    assert!(wait::within(LIMIT, || strace.log().contains("attach")), "{}", strace.log());
+    let attached = if strace.log().contains("attached") { Ok(()) } else { Err(Missing::new(strace.log())) };
+    need!("the calls of a member", attached);
+
+    for other in group.ids().into_iter().filter(|id| *id != traced) {
+        group.member(other).kill();
+        group.leader(SETTLE).unwrap();
+        group.join(other).unwrap();
+    }
+    let mut client = Wire::connect(group.member(traced).port(), 30_000).unwrap();
+    for number in 0..50 {
+        assert_eq!(client.create(&format!("/{number}"), b"", 0).unwrap(), 0);
+    }
+    group.member(traced).stop();
+    strace.wait(LIMIT).expect("strace ends with the member");
+
+    let summary = fs::read_to_string(summary).unwrap();
+    let rows = summary.lines().filter(|line| line.trim_start().starts_with(|c: char| c.is_ascii_digit()));
+    let mut used: Vec<&str> = rows.filter_map(|line| line.split_whitespace().last()).collect();
+    assert!(used.contains(&"fdatasync") && used.contains(&"connect"), "{summary}");
+    let allowed = super::seccomp::allowed(&super::seccomp::lines_of("old-systemd.conf")).unwrap();
+    // Both units refuse `setpriority` on purpose.
+    used.retain(|call| !allowed.contains(*call) && !["total", "setpriority"].contains(call));
+    assert_eq!(used, [""; 0]);
 }
 
 fn exercise_server_in_sandbox(unit: &str) {
