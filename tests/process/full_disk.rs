@@ -118,3 +118,25 @@ fn a_full_audit_disk_prevents_a_start_only_if_records_are_required_and_leaves_a_
         "{records}"
     );
 }
+
+#[test]
+fn a_disk_without_inodes_is_full_until_files_are_removed() {
+    let home = Dir::new("inodes");
+    let disk = need!("a disk without inodes", SmallDisk::mount(home.path(), 500));
+    let mut limit = std::process::Command::new("mount");
+    limit.args(["-o", "remount,nr_inodes=200"]).arg(disk.path());
+    process::probe(limit).unwrap();
+    let server = ox::start(&Spec::new().data_dir(&disk.path().join("data"))).unwrap();
+    let mut client = Wire::connect(server.port(), 30_000).unwrap();
+    assert_eq!(client.create("/a", b"", 0).unwrap(), 0);
+    let others = disk.path().join("others");
+    fs::create_dir(&others).unwrap();
+    assert!((0..200).any(|n| fs::write(others.join(n.to_string()), "").is_err()));
+    eventually("the problems", || {
+        let health = server.ask("hlth");
+        health.contains("disk_full\t") && health.contains("has run out of inodes")
+    });
+    assert_eq!(client.delete("/a").unwrap(), 0);
+    fs::remove_dir_all(others).unwrap();
+    eventually("a write", || client.create("/b", b"", 0).unwrap() == 0);
+}

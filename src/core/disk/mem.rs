@@ -52,6 +52,9 @@ struct MemDiskState {
     bytes_read: u64,
     plan: Option<ScheduledDiskFault>,
     capacity: Option<u64>,
+    /// Whether the capacity is missing from the reported free space.
+    is_quota: bool,
+    free_inodes: Option<u64>,
     refuses_directories: bool,
     /// Nothing can be renamed to a path that ends like this.
     refused_target: Option<PathBuf>,
@@ -173,6 +176,18 @@ impl MemDisk {
     #[cfg(test)]
     pub(crate) fn refuse_rename(&self, target: Option<&str>) {
         self.world().refused_target = target.map(PathBuf::from);
+    }
+
+    /// Turns the capacity into a quota, which the reported free space does not show.
+    #[cfg(test)]
+    pub(crate) fn hide_capacity(&self) {
+        self.world().is_quota = true;
+    }
+
+    /// Sets the number that is reported. It does not limit the creation of files.
+    #[cfg(test)]
+    pub(crate) fn set_free_inodes(&self, free: u64) {
+        self.world().free_inodes = Some(free);
     }
 
     /// Makes the file system at and below `dir` report no size. The capacity still applies.
@@ -366,8 +381,8 @@ impl Disk for MemDisk {
         if w.without_size.iter().any(|dir| path.starts_with(dir)) {
             return Ok(None);
         }
-        let total = w.capacity.unwrap_or(1 << 40);
-        Ok(Some(DiskSpace { free: total.saturating_sub(w.used()), total }))
+        let total = w.capacity.filter(|_| !w.is_quota).unwrap_or(1 << 40);
+        Ok(Some(DiskSpace { free: total.saturating_sub(w.used()), total, free_inodes: w.free_inodes }))
     }
 }
 

@@ -74,6 +74,9 @@ pub struct DirEntry {
     pub is_dir: bool,
 }
 
+/// The number of free inodes below which a disk counts as full.
+pub(crate) const MIN_FREE_INODES: u64 = 16;
+
 /// The free and total space of a file system, in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct DiskSpace {
@@ -81,6 +84,15 @@ pub struct DiskSpace {
     pub free: u64,
     /// Size of the file system.
     pub total: u64,
+    /// The number of files that can still be created, if the file system counts them reliably.
+    pub free_inodes: Option<u64>,
+}
+
+impl DiskSpace {
+    /// Returns whether there are too few inodes for the files of a new log, a snapshot and a change of the leader.
+    pub fn lacks_inodes(&self) -> bool {
+        self.free_inodes.is_some_and(|free| free < MIN_FREE_INODES)
+    }
 }
 
 /// The file system operations that a data directory needs.

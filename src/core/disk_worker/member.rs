@@ -130,6 +130,8 @@ pub struct MemberWorker<D: Disk> {
     /// Whether the last report to the member said that operations were waiting for disk space.
     reported_waiting: bool,
     reported_space: FreeSpace,
+    /// Whether a leader's snapshot has not fitted, and the member does not know that yet.
+    has_unreported_snapshot: bool,
     /// The write for which there was no space, until such a write or a trial of it has succeeded.
     blocked: Option<RequiredWrite>,
     /// The number of calls of [`MemberWorker::check_space`] that pass before the blocked write is tried.
@@ -194,6 +196,7 @@ impl<D: Disk> MemberWorker<D> {
             reported_space: FreeSpace::default(),
             blocked: None,
             trial_delay: 0,
+            has_unreported_snapshot: false,
             undone_install: None,
         }
     }
@@ -240,13 +243,32 @@ impl<D: Disk> MemberWorker<D> {
 
     /// Called when a snapshot that was being received could not be written to disk.
     ///
-    /// If the disk was full, the member simply requests the snapshot again later. Any other error is a
+    /// If the disk was full, the member leaves the ensemble until there is space again. Any other error is a
     /// permanent failure, as it is for the log. If such an error were not permanent, the member would request
     /// a snapshot from every leader and never finish synchronizing, and its broken disk would never be
     /// reported.
     pub fn snapshot_write_failed(&mut self, e: StorageError) {
-        if !e.is_full() && !mutant::on("broken-disk-receives") {
+        if e.is_full() {
+            self.worker.storage_mut().record_exhaustion();
+            self.has_unreported_snapshot = true;
+        } else if !mutant::on("broken-disk-receives") {
             self.worker.fail(e);
+        }
+    }
+
+    /// Reports a snapshot that did not fit as an operation that waits for space. This has to follow the completion of
+    /// `Settle`, because a member that is still settling ignores it.
+    fn report_lost_snapshot(&mut self, done: &mut Vec<DiskDone>) {
+        if std::mem::take(&mut self.has_unreported_snapshot) && self.worker.failure().is_none() {
+            let state = StorageState::Full;
+            (self.reported_state, self.reported_waiting) = (state, true);
+            done.push(DiskDone::Logged {
+                durable: None,
+                state,
+                snapshot_due: false,
+                written: (0, 0),
+                waiting: 1,
+            });
         }
     }
 
@@ -274,6 +296,7 @@ impl<D: Disk> MemberWorker<D> {
         }
         let mut done = Vec::new();
         self.process_queue(&mut done);
+        self.report_lost_snapshot(&mut done);
         self.report_free_space(&mut done);
         done
     }

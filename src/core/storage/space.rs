@@ -7,9 +7,12 @@
 //! The reserve file holds back some space so that deletes and session closes can still be logged when the
 //! disk is completely full. It is removed only when the log or an epoch cannot be written otherwise, and is
 //! recreated when space is available again.
+//!
+//! A lack of inodes counts as a full disk. So does a quota, which the reported free space does not show: after a
+//! write has failed, that figure is believed only once a trial file of the required size has fitted.
 
 use super::names::{self, Dirs};
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, MIN_FREE_INODES, is_full};
 use crate::types::room::{FreeSpace, Room};
 use std::path::{Path, PathBuf};
 
@@ -77,6 +80,8 @@ pub struct SpaceMonitor<D: Disk> {
     full: bool,
     /// Whether a log write has failed for lack of space, and free space has not recovered since.
     exhausted: bool,
+    /// Whether a write has failed for lack of space, and the reported free space has not explained that yet.
+    suspects_quota: bool,
     /// Whether the reserve file exists.
     reserve: bool,
     free_space: FreeSpace,
@@ -92,6 +97,7 @@ impl<D: Disk> SpaceMonitor<D> {
             thresholds: room,
             full: false,
             exhausted: false,
+            suspects_quota: false,
             reserve,
             free_space: FreeSpace::default(),
         }
@@ -119,35 +125,67 @@ impl<D: Disk> SpaceMonitor<D> {
         let log = self.disk.space(&self.dirs.log());
         let snap = self.disk.space(&self.dirs.snap());
         let (Ok(log), Ok(snap)) = (log, snap) else { return };
-        if log.is_none() && self.exhausted {
-            // The file system does not report its size, so the only way to find out whether space has been
-            // freed is to try to recreate the reserve file.
-            self.reserve = self.reserve || self.create_reserve().is_ok();
-            if !self.reserve {
-                return;
-            }
-        }
-        let free = log.into_iter().chain(snap).map(|space| space.free).min().unwrap_or(u64::MAX);
+        let spaces = || log.into_iter().chain(snap);
+        let inodes = spaces().filter_map(|space| space.free_inodes).min().unwrap_or(u64::MAX);
         // While the reserve file is missing, the space that it needs does not count as free. Otherwise
         // removing the file would look like a recovery, and recreating it could fill the disk again.
         let kept = if self.reserve { 0 } else { self.thresholds.reserve };
+        let reported = spaces().map(|space| space.free).min().unwrap_or(u64::MAX);
+        let free = self.verified(reported, kept);
         if self.full {
-            self.full = free < self.thresholds.good_from + kept;
+            self.full = free < self.thresholds.good_from + kept || inodes < 2 * MIN_FREE_INODES;
         } else {
-            self.full = free < self.thresholds.full_below;
+            self.full = free < self.thresholds.full_below || inodes < MIN_FREE_INODES;
         }
-        self.exhausted &= free < self.thresholds.full_below + kept;
+        self.exhausted &= free < self.thresholds.full_below + kept || inodes < MIN_FREE_INODES;
+        let log_free = if self.suspects_quota { Some(free) } else { log.map(|log| log.free) };
         self.free_space = FreeSpace {
             room_to_lead: match free {
                 _ if self.full => Room::Lacking,
                 free if free < self.thresholds.good_from => Room::Little,
                 _ => Room::Enough,
             },
-            has_election_room: log.is_none_or(|log| log.free >= self.thresholds.elections_from() + kept),
+            has_election_room: log_free.is_none_or(|free| free >= self.thresholds.elections_from() + kept),
         };
         if !self.full && !self.reserve && free >= self.thresholds.good_from + kept {
-            self.reserve = self.create_reserve().is_ok();
+            let created = self.create_reserve();
+            self.reserve = created.is_ok();
+            self.suspects_quota |= created.is_err_and(|e| is_full(&e));
         }
+    }
+
+    /// Returns `reported`, unless a quota is suspected and a trial confirms it. The result is then the highest threshold
+    /// that still fits. `kept` is the space that the reserve file needs.
+    fn verified(&mut self, reported: u64, kept: u64) -> u64 {
+        let SpaceThresholds { full_below, good_from, .. } = self.thresholds;
+        self.suspects_quota =
+            self.suspects_quota && reported >= good_from + kept && !self.fits(good_from + kept);
+        if !self.suspects_quota {
+            return reported;
+        }
+        let lower = [full_below + kept, self.thresholds.elections_from() + kept];
+        lower.into_iter().find(|bytes| self.fits(*bytes)).unwrap_or(0)
+    }
+
+    /// Allocates a file of this size in each directory, and removes it. Only a lack of space counts as a failure.
+    fn fits(&self, bytes: u64) -> bool {
+        [self.dirs.log(), self.dirs.snap()].iter().all(|dir| {
+            let path = dir.join(format!("{}space", names::TEMP_PREFIX));
+            let tried = self.disk.create_new(&path).and_then(|mut file| {
+                let allocated = file.preallocate(bytes);
+                // A removal may free the blocks of a large file only later.
+                let _ = file.set_len(0);
+                allocated
+            });
+            let _ = self.disk.remove(&path);
+            !tried.is_err_and(|e| is_full(&e))
+        })
+    }
+
+    /// Records that a file without which the server cannot go on has not fitted.
+    pub(crate) fn record_exhaustion(&mut self) {
+        (self.full, self.exhausted, self.suspects_quota) = (true, true, true);
+        self.free_space = FreeSpace::default();
     }
 
     /// Returns whether the log's file system would still have `good_from` bytes free after `bytes` more were
@@ -160,13 +198,13 @@ impl<D: Disk> SpaceMonitor<D> {
     /// Records that the log has run out of space, and removes the reserve file. Returns whether a reserve
     /// file was removed.
     pub(crate) fn release_reserve(&mut self) -> bool {
-        (self.full, self.exhausted) = (true, true);
-        self.free_space = FreeSpace::default();
+        self.record_exhaustion();
         self.remove_reserve()
     }
 
     /// Removes the reserve file if that makes room for a new file in `dir`. Returns whether it was removed.
     pub(crate) fn release_reserve_for(&mut self, dir: &Path) -> bool {
+        self.suspects_quota = true;
         self.disk.is_same_file_system(dir, &self.path()) && self.remove_reserve()
     }
 
@@ -222,6 +260,52 @@ mod tests {
         disk.set_capacity(None);
         space.check();
         assert!(!space.is_full() && !space.is_exhausted() && space.reserve);
+    }
+
+    fn monitor(disk: &MemDisk) -> SpaceMonitor<MemDisk> {
+        disk.create_dir_all(Path::new("/z/version-2")).unwrap();
+        let mut space = SpaceMonitor::new(disk.clone(), Dirs::new(Path::new("/z"), Path::new("/z")), ROOM);
+        space.check();
+        space
+    }
+
+    #[test]
+    fn a_quota_has_the_thresholds_of_a_full_disk_once_a_write_has_failed() {
+        let disk = MemDisk::new();
+        disk.hide_capacity();
+        let mut space = monitor(&disk);
+        space.release_reserve();
+        for (quota, full, exhausted) in
+            [(50, true, true), (149, true, true), (150, true, false), (250, false, false)]
+        {
+            disk.set_capacity(Some(quota));
+            space.check();
+            assert_eq!((space.full, space.exhausted), (full, exhausted), "{quota}");
+        }
+        assert_eq!(disk.used(), ROOM.reserve, "the trials leave nothing");
+    }
+
+    #[test]
+    fn a_single_failed_write_does_not_keep_a_roomy_disk_full() {
+        let disk = MemDisk::new();
+        let mut space = monitor(&disk);
+        space.release_reserve();
+        space.check();
+        assert!(!space.full && !space.exhausted && space.reserve);
+        let ops = disk.ops();
+        space.check();
+        assert_eq!(disk.ops(), ops, "there are no further trials");
+    }
+
+    #[test]
+    fn a_disk_without_inodes_is_full_until_it_has_twice_the_minimum() {
+        let disk = MemDisk::new();
+        let mut space = monitor(&disk);
+        for (inodes, full) in [(16, false), (15, true), (31, true), (32, false)] {
+            disk.set_free_inodes(inodes);
+            space.check();
+            assert_eq!(space.full, full, "{inodes}");
+        }
     }
 
     #[test]

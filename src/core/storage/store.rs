@@ -183,6 +183,11 @@ impl<D: Disk> Storage<D> {
         !self.space.is_exhausted()
     }
 
+    /// Records that a leader's snapshot has not fitted.
+    pub(crate) fn record_exhaustion(&mut self) {
+        self.space.record_exhaustion();
+    }
+
     /// Returns the latest measurement of the free space.
     pub(crate) fn free_space(&self) -> FreeSpace {
         self.space.free_space()

@@ -135,8 +135,8 @@ kinds! {
         "this member has no data that it can trust",
         "check that a majority of the other members is serving; otherwise its log says what it waits for";
     DiskFull "disk_full" Critical Degraded Restartable
-        "the disk that holds dataDir or dataLogDir is full, so writes that add data can fail",
-        "free up space or enlarge the disk, until at least 72 MiB are free; no restart is needed";
+        "the disk that holds dataDir or dataLogDir is full, or out of inodes or quota, so writes that add data can fail",
+        "free up space or enlarge the disk, until at least 72 MiB and 32 inodes are free; no restart is needed";
     CertificateExpired "certificate_expired" Critical Degraded Restartable
         "a certificate has expired",
         "replace the certificate in its file; the server loads it without a restart";

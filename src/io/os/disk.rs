@@ -32,6 +32,8 @@ const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 /// at each mount.
 const STABLE_INODES: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1];
 
+const TMPFS: u32 = 0x0102_1994;
+
 /// The mode of a new file with data. The umask decides about the group's access.
 pub(crate) const DATA_FILE_MODE: u32 = 0o660;
 
@@ -85,6 +87,10 @@ impl RealDisk {
     }
 }
 
+fn file_system_type(path: &Path) -> Option<u32> {
+    Some(rustix::fs::statfs(path).ok()?.f_type as u32)
+}
+
 /// Adds the path to an error's message, because errors from the operating system do not include it.
 fn with_path<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
     result.map_err(|e| {
@@ -118,7 +124,7 @@ impl Disk for RealDisk {
     }
 
     fn identity(&self, path: &Path) -> Option<u64> {
-        let kind = rustix::fs::statfs(path).ok()?.f_type as u32;
+        let kind = file_system_type(path)?;
         Some(path.metadata().ok()?.ino()).filter(|_| STABLE_INODES.contains(&kind))
     }
 
@@ -224,8 +230,12 @@ impl Disk for RealDisk {
     fn space(&self, path: &Path) -> io::Result<Option<DiskSpace>> {
         let v = with_path(path, rustix::fs::statvfs(path).map_err(io::Error::from))?;
         let total = v.f_blocks.saturating_mul(v.f_frsize);
+        // Network and FUSE file systems may report any number, including zero, and Btrfs has no limit.
+        let counts_inodes = v.f_files > 0
+            && file_system_type(path).is_some_and(|kind| kind == TMPFS || STABLE_INODES.contains(&kind));
+        let free_inodes = counts_inodes.then_some(v.f_favail);
         // Some file systems, such as procfs, report a size of zero. Their free space is treated as unknown.
-        Ok((total > 0).then(|| DiskSpace { free: v.f_bavail.saturating_mul(v.f_frsize), total }))
+        Ok((total > 0).then(|| DiskSpace { free: v.f_bavail.saturating_mul(v.f_frsize), total, free_inodes }))
     }
 }
 

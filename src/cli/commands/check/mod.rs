@@ -383,7 +383,7 @@ impl CheckReport {
 fn has_full_disk(settings: &Settings) -> bool {
     let directories = [&settings.storage.data_dir, &settings.storage.data_log_dir];
     let mut spaces = directories.into_iter().filter_map(|path| RealDisk::new().space(path).ok()?);
-    spaces.any(|space| space.free < SpaceThresholds::default().full_below)
+    spaces.any(|space| space.free < SpaceThresholds::default().full_below || space.lacks_inodes())
 }
 
 fn not_checked(settings: &Settings) -> Vec<&'static str> {

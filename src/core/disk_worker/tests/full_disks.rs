@@ -64,3 +64,25 @@ fn each_change_of_the_free_space_is_reported_once_and_before_the_full_disk() {
         assert!(rig.worker.check_space().is_empty());
     }
 }
+
+#[test]
+fn a_member_whose_quota_has_no_room_for_a_snapshot_returns_only_when_it_has() {
+    let disk = MemDisk::new();
+    disk.hide_capacity();
+    let mut rig = full_member(&disk);
+    let cause = std::io::ErrorKind::QuotaExceeded.into();
+    rig.worker.snapshot_write_failed(crate::storage::StorageError::io(
+        "cannot write",
+        Path::new("/snapshot"),
+        &cause,
+    ));
+    let done = rig.submit([DiskOp::Settle]);
+    assert!(
+        matches!(done[..], [_, .., DiskDone::Logged { state: StorageState::Full, waiting: 1, .. }]),
+        "{done:?}"
+    );
+    assert!((0..3).all(|_| rig.check_space().is_empty()));
+    disk.set_capacity(None);
+    let done = rig.check_space();
+    assert!(matches!(done[..], [DiskDone::Logged { state: StorageState::Good, waiting: 0, .. }]), "{done:?}");
+}

@@ -165,13 +165,16 @@ impl<D: Disk> LogWriter<D> {
         // segment.
         let count = self.frame(entries)?;
         if self.live.is_none() {
-            let live = match self.create(first, space) {
+            let created = match self.create(first, space) {
                 Err(e) if e.is_full() && space.release_reserve_for(&self.dirs.log()) => {
-                    self.create(first, space)?
+                    self.create(first, space)
                 }
-                created => created?,
+                created => created,
             };
-            self.live = Some(live);
+            if created.as_ref().is_err_and(StorageError::is_full) {
+                space.record_exhaustion();
+            }
+            self.live = Some(created?);
         }
         self.discard_partial_write()?;
         let bytes = self.scratch.len() as u64;

@@ -79,6 +79,12 @@ fn of_disks(monitor: &ServerMonitor) -> impl Iterator<Item = Problem> {
     let facts = monitor.facts();
     [("dataDir", &facts.snapshots), ("dataLogDir", &facts.logs)].into_iter().filter_map(|(dir, path)| {
         let space = RealDisk::new().space(path).ok()??;
+        if space.lacks_inodes() {
+            return Some(Problem::new(
+                ProblemKind::DiskLow,
+                format!("the disk that holds {dir} has run out of inodes"),
+            ));
+        }
         (space.free < space.total / 100 * MIN_FREE_DISK_PERCENT).then(|| {
             let what = format!("the disk that holds {dir} has only {} free", units::bytes(space.free));
             Problem::new(ProblemKind::DiskLow, what)
