@@ -16,7 +16,7 @@ use super::append::Appender;
 use super::rlimit::{is_shortage, retry_during_shortage};
 use super::{medium, private_copy};
 use crate::disk::{DirEntry, Disk, DiskFile, DiskSpace, LOCK_FILE, OutOfDescriptors, Synced};
-use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation};
+use rustix::fs::{Access, Advice, FallocateFlags, FlockOperation, IFlags};
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt, MetadataExt as _, OpenOptionsExt as _};
@@ -30,8 +30,9 @@ const BACKGROUND_CLOSE_BYTES: u64 = 64 << 20;
 
 /// The types of ext4, XFS, Btrfs and ZFS. Other file systems, such as many that use FUSE, may assign new inode numbers
 /// at each mount.
-const STABLE_INODES: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1];
+const STABLE_INODES: [u32; 4] = [0xef53, 0x5846_5342, BTRFS, 0x2fc1_2fc1];
 
+const BTRFS: u32 = 0x9123_683e;
 const TMPFS: u32 = 0x0102_1994;
 
 /// The mode of a new file with data. The umask decides about the group's access.
@@ -89,6 +90,17 @@ impl RealDisk {
 
 fn file_system_type(path: &Path) -> Option<u32> {
     Some(rustix::fs::statfs(path).ok()?.f_type as u32)
+}
+
+/// Turns copy-on-write off for an empty file on Btrfs. The log's last block is rewritten with each append, which would
+/// otherwise need a free block although the space is preallocated. The records have their own checksums.
+fn overwrite_in_place(path: &Path, file: &File) {
+    if file_system_type(path) == Some(BTRFS)
+        && let Ok(flags) = rustix::fs::ioctl_getflags(file)
+    {
+        // Without the flag, the log still works unless the disk is full.
+        let _ = rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW);
+    }
 }
 
 /// Adds the path to an error's message, because errors from the operating system do not include it.
@@ -149,6 +161,7 @@ impl Disk for RealDisk {
 
     fn create_log(&self, path: &Path) -> io::Result<RealFile> {
         let mut file = self.create_new(path)?;
+        overwrite_in_place(path, &file.file);
         file.appender = Appender::open(path);
         Ok(file)
     }
