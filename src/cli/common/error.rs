@@ -77,6 +77,9 @@ impl CommandError {
             NotFound | PermissionDenied | IsADirectory | NotADirectory => {
                 CommandError::Refused(format!("{doing} {file}: {e}; check the path and its permissions"))
             }
+            io::ErrorKind::FileTooLarge | io::ErrorKind::OutOfMemory => {
+                CommandError::Usage(format!("{doing} {file}: {e}; check the name of the file"))
+            }
             _ => CommandError::io(doing, path, e),
         }
     }

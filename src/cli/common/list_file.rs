@@ -4,11 +4,10 @@
 //! or UTF-16 with a byte order mark, as Windows saves it. Comments may be in any encoding that is based on ASCII.
 
 use std::fmt::Display;
-use std::fs::File;
-use std::io::Read as _;
 use std::path::Path;
 
 use crate::common::error::CommandError;
+use crate::common::input::read_file;
 use crate::types::text_file::TextFile;
 
 /// Maximum size of a list, in bytes. It has room for a plan with ten million paths.
@@ -35,16 +34,9 @@ pub(crate) fn read_list<E: Display>(
     file: &Path,
     mut add: impl FnMut(ListEntry<'_>) -> Result<(), E>,
 ) -> Result<(), CommandError> {
-    let mut bytes = Vec::new();
-    File::open(file)
-        .and_then(|opened| opened.take(LIST_BYTES + 1).read_to_end(&mut bytes))
-        .map_err(|e| CommandError::named_file("cannot read", file, &e))?;
-    if bytes.len() as u64 > LIST_BYTES {
-        let why = "the list exceeds 1 GiB; check the name of the file";
-        return Err(CommandError::Usage(format!("{}: {why}", file.display())));
-    }
-    let text = TextFile::new(&bytes).lossy().replace("\r\n", "\n");
-    for (number, line) in (1_u64..).zip(text.split(['\n', '\r'])) {
+    let bytes = read_file(file, LIST_BYTES).map_err(|e| CommandError::named_file("cannot read", file, &e))?;
+    let text = TextFile::new(&bytes).lossy();
+    for (number, line) in (1_u64..).zip(text.lines().flat_map(|line| line.split('\r'))) {
         let refuse =
             |why: &dyn Display| CommandError::Usage(format!("{}: line {number}: {why}", file.display()));
         // Lists that were concatenated have their byte order marks in the middle.

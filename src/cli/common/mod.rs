@@ -7,6 +7,7 @@ pub(crate) mod output;
 pub(crate) mod age;
 pub mod error;
 pub mod exit;
+pub(crate) mod input;
 pub(crate) mod limits;
 pub(crate) mod list_file;
 pub(crate) mod owner;

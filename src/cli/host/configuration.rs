@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 use super::systemd::unit::service_config;
+use crate::common::input::read_config_file;
 use crate::config::properties::parse_properties;
 use crate::config::{ConfigFileReader, Invocation, LoadRequest, LoadedConfig, load};
 
@@ -130,7 +131,7 @@ pub(crate) fn member_config() -> Option<PathBuf> {
 pub(crate) fn replacement_of_sample(config: &Path) -> Option<PathBuf> {
     // The sample of an earlier release has other comments.
     let settings = |file: &Path| {
-        let entries = parse_properties(&std::fs::read(file).ok()?).ok()?;
+        let entries = parse_properties(&read_config_file(file).ok()?).ok()?;
         Some(entries.into_iter().map(|entry| (entry.key, entry.value)).collect::<Vec<_>>())
     };
     let is_sample = OnDisk.is_same(config, Path::new(PACKAGED_CONFIG))
@@ -160,7 +161,7 @@ fn find_config(dirs: &[&str]) -> PathBuf {
 /// the case during a migration, and on MRS. `zkEnv.sh` applies the same rule.
 fn is_unused_default(config: &Path) -> bool {
     let Ok(default) = std::fs::read(SAMPLE) else { return false };
-    std::fs::read(config).is_ok_and(|text| text == default)
+    read_config_file(config).is_ok_and(|text| text == default)
         && !Path::new("/var/lib/oxkeeper/version-2").exists()
 }
 

@@ -44,6 +44,8 @@ impl std::fmt::Debug for PropertyEntry {
 pub enum BadProperties {
     /// The file is larger than [`CONFIG_MAX_BYTES`].
     TooLarge(usize),
+    /// The variables of a shell file expand to more than [`CONFIG_MAX_BYTES`].
+    ExpandsTooFar,
     /// The entry on this line has a `\u` that is not followed by four hexadecimal digits.
     BadEscape(usize),
     /// The file is encoded as UTF-16, which some editors produce. Neither ZooKeeper nor its scripts can read
@@ -56,7 +58,7 @@ impl BadProperties {
     pub(crate) fn line(&self) -> Option<usize> {
         match self {
             BadProperties::BadEscape(line) => Some(*line),
-            BadProperties::TooLarge(_) | BadProperties::Utf16 => None,
+            BadProperties::TooLarge(_) | BadProperties::ExpandsTooFar | BadProperties::Utf16 => None,
         }
     }
 
@@ -69,6 +71,10 @@ impl BadProperties {
                      {CONFIG_MAX_BYTES}"
                 ),
                 "check that this is the path of a configuration file",
+            ),
+            BadProperties::ExpandsTooFar => (
+                format!("the file's variables expand to more than {CONFIG_MAX_BYTES} bytes"),
+                "look for a variable that repeats its own value",
             ),
             BadProperties::BadEscape(_) => (
                 "the line contains an invalid \\u escape".to_owned(),

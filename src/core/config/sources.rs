@@ -407,13 +407,11 @@ fn read_shell_file(
             return Variables::new();
         }
     };
-    // A script that expands beyond the size limit is reported like a file that exceeds it.
-    let too_large = |_| BadProperties::TooLarge(CONFIG_MAX_BYTES + 1);
     let mut returns = false;
     let assignments = decode_text(&bytes).and_then(|text| {
         returns = text.contains('\r');
         let text = if returns { text.replace("\r\n", "\n").replace('\r', "\n") } else { text };
-        parse_assignments(&text, environment).map_err(too_large)
+        parse_assignments(&text, environment).map_err(|_| BadProperties::ExpandsTooFar)
     });
     if returns {
         let what = "the lines end with carriage returns, which Oxkeeper ignores but a shell would include in \

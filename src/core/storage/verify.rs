@@ -139,7 +139,7 @@ fn classify_end<F: crate::disk::DiskFile>(
         (HeaderState::Torn, ..) => FileCondition::Interrupted("the file header is incomplete".into()),
         (HeaderState::Good, None, None) if !behind.dirty => FileCondition::Intact,
         (HeaderState::Good, ..) => FileCondition::Interrupted(format!(
-            "the data after offset {} is left over from an interrupted write",
+            "the data after offset {} is not a valid record, as after an interrupted write",
             end.offset
         )),
     };

@@ -11,6 +11,7 @@
 //!   [`KRB5_CONF_BYTES`] bytes of each.
 //! * If a relation appears more than once, the first value wins, as in libkrb5.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -20,8 +21,15 @@ use crate::config::settings::AuthSettings;
 /// Maximum number of bytes read from a `krb5.conf` file. The rest is ignored. Real files have a few KiB.
 const KRB5_CONF_BYTES: usize = 1 << 20;
 
+/// The size above which a file is not given to libkrb5, which would read all of it.
+const LIBRARY_FILE_BYTES: u64 = 64 << 20;
+
+/// Maximum memory for the relations and problems, in bytes. Each relation has a copy of its path, so deep nesting needs
+/// far more than the size of the file.
+const PARSED_BYTES: usize = 64 << 20;
+
 /// Maximum number of files that make up a Kerberos configuration. Further includes are reported and not
-/// followed. The limit is needed because files may include each other in a cycle.
+/// followed.
 const KRB5_CONF_FILES: usize = 64;
 
 /// The file that libkrb5 reads if `KRB5_CONFIG` is not set.
@@ -39,6 +47,11 @@ pub struct Krb5Conf {
     pub problems: Vec<String>,
     /// Whether a file begins with an indented section, which Java and this parser read, but libkrb5 skips.
     pub has_skipped_section: bool,
+    /// Whether the files include each other in a loop, or are so large that libkrb5 might exhaust the stack or the memory.
+    pub(super) is_endless: bool,
+    /// The files that are being read, from the outermost to the innermost include.
+    open_files: Vec<PathBuf>,
+    parsed_bytes: usize,
     /// The path of each relation (section, subsections and name) and its value.
     relations: Vec<(Vec<String>, String)>,
 }
@@ -125,12 +138,13 @@ impl Krb5Conf {
     /// Returns the distinct realms in the `[realms]` section.
     pub fn realms(&self) -> Vec<&str> {
         let mut names = Vec::new();
+        let mut seen = BTreeSet::new();
         for (at, _) in &self.relations {
             if let [section, realm, _] = at.as_slice()
                 && section == "realms"
-                && !names.contains(&realm.as_str())
+                && seen.insert(realm)
             {
-                names.push(realm);
+                names.push(realm.as_str());
             }
         }
         names
@@ -141,13 +155,8 @@ impl Krb5Conf {
         let of_hosts =
             self.relations.iter().filter(|(at, _)| at.first().is_some_and(|s| s == "domain_realm"));
         let all = self.default_realm().into_iter().chain(self.realms());
-        let mut names = Vec::new();
-        for realm in all.chain(of_hosts.map(|(_, realm)| realm.as_str())) {
-            if !names.contains(&realm) {
-                names.push(realm);
-            }
-        }
-        names
+        let mut seen = BTreeSet::new();
+        all.chain(of_hosts.map(|(_, realm)| realm.as_str())).filter(|realm| seen.insert(*realm)).collect()
     }
 
     /// Returns a boolean setting from `[libdefaults]`, or `default` if it is not set.
@@ -183,7 +192,16 @@ impl Krb5Conf {
         }
     }
 
+    fn report_endless(&mut self, file: &Path, what: &str) {
+        self.is_endless = true;
+        self.problems.push(format!("{}: {what}", file.display()));
+    }
+
     fn read_file(&mut self, path: &Path) {
+        let canonical = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
+        if self.open_files.contains(&canonical) {
+            return self.report_endless(path, "not read again, because it includes itself");
+        }
         if self.files.len() == KRB5_CONF_FILES {
             let what = format!(
                 "{}: not read, because the configuration has more than {KRB5_CONF_FILES} files",
@@ -197,8 +215,14 @@ impl Krb5Conf {
         if let Err(why) = read {
             return self.problems.push(format!("{}: {why}", path.display()));
         }
+        let is_bounded = |file: fs::Metadata| file.is_file() && file.len() <= LIBRARY_FILE_BYTES;
+        if bytes.len() == KRB5_CONF_BYTES && !path.metadata().is_ok_and(is_bounded) {
+            self.report_endless(path, "the file is too large, so only its first MiB is read");
+        }
         self.files.push(path.to_path_buf());
+        self.open_files.push(canonical);
         self.parse_text(path, &String::from_utf8_lossy(&bytes));
+        self.open_files.pop();
     }
 
     fn parse_text(&mut self, file: &Path, text: &str) {
@@ -208,10 +232,19 @@ impl Krb5Conf {
         // is `{`.
         let mut unopened: Option<String> = None;
         for (n, line) in text.lines().enumerate() {
+            if self.parsed_bytes > PARSED_BYTES {
+                return self.report_endless(
+                    file,
+                    &format!("not read from line {}, because there is too much", n + 1),
+                );
+            }
             let is_indented = line.starts_with(char::is_whitespace);
             let line = line.trim();
-            let mut report_problem =
-                |what: &str| self.problems.push(format!("{}:{}: {what}", file.display(), n + 1));
+            let mut report_problem = |what: &str| {
+                let problem = format!("{}:{}: {what}", file.display(), n + 1);
+                self.parsed_bytes += problem.len();
+                self.problems.push(problem);
+            };
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
             }
@@ -259,7 +292,9 @@ impl Krb5Conf {
                     _ if at.is_empty() => report_problem("a value outside any section"),
                     "" => unopened = Some(name),
                     value => {
-                        let path = at.iter().cloned().chain([name]).collect();
+                        let path: Vec<String> = at.iter().cloned().chain([name]).collect();
+                        self.parsed_bytes +=
+                            path.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>();
                         self.relations.push((path, unquoted(value).to_owned()));
                     }
                 }
@@ -355,6 +390,30 @@ mod tests {
         let copy = parse(&site.with_properties(&auth).to_profile());
         assert_eq!((copy.problems.len(), copy.default_realm()), (0, Some("B")));
         assert_eq!(copy.all(&["realms", "B", "kdc"]).collect::<Vec<_>>(), ["k1:750", "k2", "b"]);
+    }
+
+    #[test]
+    fn only_loops_and_excessive_files_are_kept_from_the_library() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("krb5.conf");
+        fs::write(dir.path().join("other"), "[libdefaults]\n").unwrap();
+        let at = dir.path().display();
+        for (text, is_endless) in [
+            (format!("includedir {at}\n"), true),
+            (format!("[realms]\n{}", "a = {\nb = c\n".repeat(30_000)), true),
+            (format!("include {at}/other\ninclude {at}/other\n"), false),
+            (format!("#{}", "x".repeat(2 * KRB5_CONF_BYTES)), false),
+        ] {
+            fs::write(&path, text).unwrap();
+            let conf = Krb5Conf::read(std::slice::from_ref(&path));
+            assert_eq!((conf.is_endless, conf.problems.len()), (is_endless, usize::from(is_endless)));
+            assert!(
+                conf.problems.iter().all(|problem| problem.contains("krb5.conf: ")),
+                "{:?}",
+                conf.problems
+            );
+        }
+        assert!(Krb5Conf::read(&["/dev/zero".into()]).is_endless);
     }
 
     #[test]

@@ -65,7 +65,9 @@ pub(crate) fn open_partial<D: Disk>(disk: &D, path: &Path) -> Result<Archive<D>,
         // If `path` is a tar file, looking for a manifest inside it either finds nothing or fails with an I/O
         // error. This arm and the next one handle the two cases.
         Ok(None) => locate_in_tar(disk, path)?,
-        Err(CommandError::Storage(_)) if disk.open_read(path).is_ok() => locate_in_tar(disk, path)?,
+        Err(CommandError::Storage(_)) if disk.list(path).is_err() && disk.open_read(path).is_ok() => {
+            locate_in_tar(disk, path)?
+        }
         Err(e) => return Err(e),
     };
     let dirs = Dirs::new(Path::new(""), Path::new(""));

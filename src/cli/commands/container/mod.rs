@@ -21,6 +21,7 @@ use variables::ContainerEnv;
 use super::serve::{self, ContainerOverrides, ServeArgs};
 use super::{shell, status};
 use crate::common::exit::ExitStatus;
+use crate::common::input::read_config_file;
 use crate::config::jaas::decode_jaas;
 use crate::config::jaas::parse_jaas;
 use crate::config::sources::FLAG_VARIABLES;
@@ -96,7 +97,7 @@ fn client_jaas_flag(directory: &Path, variables: &ContainerEnv) -> Option<String
         return None;
     }
     let path = directory.join(JAAS_FILE);
-    let jaas = parse_jaas(&decode_jaas(&std::fs::read(&path).ok()?).ok()?, &|_| None).ok()?;
+    let jaas = parse_jaas(&decode_jaas(&read_config_file(&path).ok()?).ok()?, &|_| None).ok()?;
     jaas.section("Client").map(|_| format!("-D{JAAS_PROPERTY}={}", path.display()))
 }
 

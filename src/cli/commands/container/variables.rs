@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use super::report::{ContainerError, ContainerWarning};
+use crate::common::input::read_config_file;
 use crate::config::finding::clip;
 use crate::host::configuration::unquote;
 
@@ -28,7 +29,9 @@ impl ContainerEnv {
     pub(crate) fn of_process() -> Self {
         let values = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        ContainerEnv::new(values.collect(), |path| std::fs::read_to_string(path))
+        ContainerEnv::new(values.collect(), |path| {
+            String::from_utf8(read_config_file(path)?).map_err(std::io::Error::other)
+        })
     }
 
     /// Returns an empty environment that reads files in the same way.

@@ -5,7 +5,6 @@
 //!
 //! * Passwords in the file are never inspected or printed.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
@@ -17,6 +16,7 @@ use super::keytab_principal::{KeytabPrincipal, Usage};
 use super::report::{DoctorReport, Finding};
 use super::tickets::realm_of;
 use super::{kdcs, keytab, principals};
+use crate::common::input::read_config_file;
 use crate::config::jaas::decode_jaas;
 use crate::config::jaas::{
     Jaas, JaasSection, KerberosLoginOptions, LoginModule, LoginModuleKind, parse_jaas,
@@ -123,7 +123,7 @@ fn keytab_principal(
 }
 
 fn read(file: &Path, report: &mut DoctorReport) -> Option<Jaas> {
-    let bytes = fs::read(file).map_err(|why| why.to_string());
+    let bytes = read_config_file(file).map_err(|why| why.to_string());
     let text = match bytes
         .as_deref()
         .map_err(String::clone)

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{File, OpenOptions, Permissions};
-use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
+use std::io::{self, BufReader, BufWriter, Write as _};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
@@ -22,11 +22,15 @@ use serde::{Deserialize, Serialize};
 use crate::backup::live::sequence::{ChildSummary, SequenceCounter, counter_of};
 use crate::client::{Client, ClientError};
 use crate::common::error::{CommandError, sanitize};
+use crate::common::input::read_line;
 use crate::types::text_file::TextFile;
 use crate::types::{Acl, Id, Stat};
 
 /// Maximum size of an undo record, in bytes. It has room for 190 times the default `jute.maxbuffer`.
 const PRUNE_RECORD_BYTES: u64 = 256 << 20;
+
+/// Maximum length of the first line, in bytes. It leaves room for what an editor may add to the header.
+const HEADER_LINE_BYTES: u64 = 4096;
 
 const HEADER: &[u8] = b"oxkeeper prune undo 1\n";
 
@@ -159,10 +163,11 @@ impl UndoReader {
         let mut offset = 0;
         let mut start = 0;
         loop {
-            line.clear();
-            let read = (&mut reader).take(PRUNE_RECORD_BYTES).read_until(b'\n', &mut line);
-            let length = read.map_err(|e| CommandError::named_file("cannot read", &self.path, &e))? as u64;
-            let is_complete = line.ends_with(b"\n") || length == PRUNE_RECORD_BYTES;
+            let limit = if offset == 0 { HEADER_LINE_BYTES } else { PRUNE_RECORD_BYTES };
+            read_line(&mut reader, &mut line, limit as usize)
+                .map_err(|e| CommandError::named_file("cannot read", &self.path, &e))?;
+            let length = line.len() as u64;
+            let is_complete = line.ends_with(b"\n") || length == limit;
             let text = TextFile::new(&line).bytes().unwrap_or(&line).trim_ascii_end();
             let is_header =
                 if is_complete { text == HEADER.trim_ascii_end() } else { HEADER.starts_with(&line) };

@@ -9,16 +9,20 @@ use super::complete::{ShellCompleter, children_of};
 use super::link::EditedLine;
 use super::options::split_commands;
 use super::{LoopAction, Shell, locale};
+use crate::common::input::read_line;
 use crate::common::output;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{ColorMode, CompletionType, Config, Editor};
-use std::io::{BufRead, IsTerminal, Write};
+use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 /// Maximum number of lines in the shell's history file.
 const SHELL_HISTORY_LINES: usize = 1000;
+
+/// The length at which a line is taken for endless. It is far above any `jute.maxbuffer` in use.
+const SHELL_LINE_BYTES: usize = 256 << 20;
 
 /// Reads and executes lines until `quit` or the end of the input.
 pub(crate) fn run(shell: &mut Shell) {
@@ -51,10 +55,14 @@ fn run_plain(shell: &mut Shell) {
             print!("{}", shell.prompt());
             let _ = output::stdout().flush();
         }
-        line.clear();
-        match stdin.lock().read_until(b'\n', &mut line) {
-            Ok(0) => break,
-            Ok(_) => {}
+        match read_line(&mut stdin.lock(), &mut line, SHELL_LINE_BYTES) {
+            Ok(()) if line.is_empty() => break,
+            Ok(()) if line.len() == SHELL_LINE_BYTES => {
+                let limit = SHELL_LINE_BYTES >> 20;
+                return shell
+                    .report_lost_input(format!("Cannot read the input: a line has {limit} MiB or more"));
+            }
+            Ok(()) => {}
             Err(error) => return shell.report_lost_input(format!("Cannot read the input: {error}")),
         }
         // Scripts expect each result on a line of its own, so the prompt line must be ended even if no

@@ -3,6 +3,7 @@
 use super::Shell;
 use super::answer::{ShellError, ShellOutput};
 use super::options::ParsedCommand;
+use crate::common::input::read_config_file;
 use crate::config::properties::parse_properties;
 use crate::version::FULL_VERSION;
 
@@ -83,7 +84,7 @@ pub(crate) fn reconfig(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellErr
 /// Reads a dynamic configuration file and returns its `server`, `group` and `weight` lines.
 fn read_members(file: &str) -> Result<String, ShellError> {
     let wrong = |why: String| ShellError::usage(format!("Error processing {file}: {why}"));
-    let bytes = std::fs::read(file).map_err(|e| wrong(e.to_string()))?;
+    let bytes = read_config_file(file).map_err(|e| wrong(e.to_string()))?;
     let entries = parse_properties(&bytes).map_err(|e| wrong(e.to_string()))?;
     let mut lines = Vec::new();
     for entry in entries {

@@ -6,6 +6,7 @@
 use crate::client::properties::SASL_ENABLED;
 use crate::client::{ClientConfig, ClientError, LoginOptions, Queueing};
 use crate::common::error::sanitize;
+use crate::common::input::read_config_file;
 use crate::config::Secret;
 use crate::config::flags::{JvmFlag, parse_flags, parse_property};
 use crate::config::properties::parse_properties;
@@ -176,7 +177,7 @@ impl ShellOptions {
     /// continue unauthenticated. A server that rejects valid credentials still ends the session.
     pub(crate) fn drop_unusable_jaas_login(&mut self) -> Option<String> {
         let login = self.login_options().ok().filter(|login| !login.has_credential_flags())?;
-        let why = match login.sasl_settings(&|path| std::fs::read(path)) {
+        let why = match login.sasl_settings(&|path| read_config_file(path)) {
             Ok(config) => Initiator::new(config?).tickets()?.ready().err()?.detail,
             Err(error) => error.to_string(),
         };
@@ -228,7 +229,7 @@ impl ShellOptions {
 /// Reads the properties in the `-client-configuration` file.
 fn read_client_file(file: &str) -> Result<Vec<(String, Secret)>, ClientError> {
     let refuse = |why: String| ClientError::Config(format!("client configuration {file}: {why}"));
-    let bytes = std::fs::read(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
+    let bytes = read_config_file(file).map_err(|e| refuse(format!("cannot read the file: {e}")))?;
     let entries =
         parse_properties(&bytes).map_err(|e| refuse(format!("not a valid properties file: {e}")))?;
     Ok(entries.into_iter().map(|entry| (entry.key, Secret::new(entry.value))).collect())

@@ -9,6 +9,7 @@
 use super::problems;
 use crate::client::{ClientError, ConnectString, HostPort};
 use crate::common::exit::ExitStatus;
+use crate::common::input::read_config_file;
 use crate::config::flags::{JvmFlag, parse_flags};
 use crate::config::myid::parse_myid;
 use crate::config::properties::parse_properties;
@@ -125,7 +126,7 @@ fn print_config_lookup(
 fn read_properties(path: &Path) -> BTreeMap<String, String> {
     let complain =
         |why: String| eprintln!("{}: {why}; pass a readable zoo.cfg with --config", path.display());
-    let bytes = match std::fs::read(path) {
+    let bytes = match read_config_file(path) {
         Ok(bytes) => bytes,
         Err(e) => {
             complain(e.to_string());
@@ -180,7 +181,7 @@ fn endpoint_from_server_line(
     say: &mut dyn FnMut(&str),
 ) -> Option<MemberEndpoint> {
     let file = config.get("dataDir").map(|d| Path::new(d).join("myid"));
-    let id = file.and_then(|f| std::fs::read(f).ok()).and_then(|bytes| parse_myid(&bytes).ok());
+    let id = file.and_then(|f| read_config_file(f).ok()).and_then(|bytes| parse_myid(&bytes).ok());
     let Some(id) = id else {
         say("myid could not be determined, will not able to locate clientPort in the server configs.");
         return None;

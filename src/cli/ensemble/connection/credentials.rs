@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use super::full_names::{is_local, is_own_full_name};
 use crate::client::properties;
 use crate::client::{ClientError, LoginOptions};
+use crate::common::input::read_config_file;
 use crate::config::jaas::JaasSection;
 use crate::config::{Secret, Settings};
 use crate::kerberos::initiator::InitiatorConfig;
@@ -23,7 +24,7 @@ pub(super) fn sasl_credentials(
     given: &LoginOptions,
     settings: Option<&Settings>,
 ) -> Result<Option<InitiatorConfig>, ClientError> {
-    let read = |path: &Path| std::fs::read(path);
+    let read = |path: &Path| read_config_file(path);
     let Some(settings) = settings else { return given.sasl_settings(&read) };
     let mut login = given.clone();
     let identity = ServerIdentity::from_settings(settings);

@@ -23,6 +23,7 @@ pub(crate) mod survey;
 mod tests;
 mod tls;
 
+use crate::common::input::read_config_file;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -369,7 +370,7 @@ impl ConnectionConfig {
     pub(crate) fn identity(&self) -> Result<Option<(String, Secret)>, ClientError> {
         let Some(file) = &self.auth_file else { return Ok(None) };
         let wrong = |what: &dyn std::fmt::Display| ClientError::Config(format!("{}: {what}", file.display()));
-        let bytes = zeroize::Zeroizing::new(std::fs::read(file).map_err(|error| wrong(&error))?);
+        let bytes = zeroize::Zeroizing::new(read_config_file(file).map_err(|error| wrong(&error))?);
         let text =
             TextFile::new(&bytes).utf8().ok_or_else(|| wrong(&"this is not UTF-8 text; save it as UTF-8"))?;
         let (scheme, auth) = text

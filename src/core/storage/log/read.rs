@@ -2,7 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * The buffer never grows beyond the remaining size of the file, whatever length a record claims.
+//! * The buffer never grows beyond the remaining size of the file, whatever length a record claims. It grows
+//!   beyond [`UNVERIFIED_BYTES`] only for a record whose checksum matches.
 //! * The running checksum covers exactly the bytes from the start of the file to the end of the last record
 //!   returned. Recovery compares it with the segment's durable mark.
 //! * A reader that starts at an index entry returns the same records and running checksums from there on as
@@ -17,6 +18,10 @@ use crate::storage::names::SegmentFile;
 use crate::types::Zxid;
 use simd_adler32::Adler32;
 use std::path::{Path, PathBuf};
+
+/// The size above which a record is verified in pieces first, because one flipped bit in its length can claim more than
+/// the free memory. Records that large are rare, so reading them twice costs little.
+const UNVERIFIED_BYTES: usize = 8 << 20;
 
 /// A valid record of a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -242,6 +247,12 @@ impl<F: DiskFile> SegmentReader<F> {
                 ParsedRecord::Record(sum, entry) => break (entry.len(), sum),
                 ParsedRecord::NeedMore(want) => {
                     let before = bytes.len();
+                    if want > UNVERIFIED_BYTES
+                        && let Some(sum) = bytes.first_chunk().copied().map(u64::from_be_bytes)
+                        && let Some(flaw) = self.flaw_of_large_record(sum, want)?
+                    {
+                        return self.finish(Some(flaw));
+                    }
                     self.fill(self.pos, want)?;
                     if self.buf.len() <= before {
                         // The file has shrunk since it was opened.
@@ -267,6 +278,31 @@ impl<F: DiskFile> SegmentReader<F> {
         let zxid = entry_zxid(bytes).unwrap_or_default();
         self.newest = self.newest.max(zxid);
         Ok(Some(SegmentRecord { zxid, offset, checksum: sum, bytes }))
+    }
+
+    /// Verifies the record at the current position, which has the checksum `expected` and `size` bytes with its frame.
+    fn flaw_of_large_record(&self, expected: u64, size: usize) -> Result<Option<RecordFlaw>> {
+        let read = |piece: &mut [u8], at: u64| {
+            self.file
+                .read_at(piece, at)
+                .map_err(|e| StorageError::io("cannot read", &self.path, &e).at_offset(at))
+        };
+        let end = self.pos + size as u64 - 1;
+        let mut last = [0];
+        if read(&mut last, end)? == 0 {
+            return Ok(Some(RecordFlaw::Short));
+        }
+        if last != [format::END] {
+            return Ok(Some(RecordFlaw::Unclosed));
+        }
+        let mut sum = Adler32::new();
+        let mut piece = vec![0; STORAGE_READ_BUFFER];
+        for at in (self.pos + format::FRAME_HEAD as u64..end).step_by(STORAGE_READ_BUFFER) {
+            piece.truncate(usize::try_from(end - at).unwrap_or(usize::MAX));
+            read(&mut piece, at)?;
+            sum.write(&piece);
+        }
+        Ok((u64::from(sum.finish()) != expected).then_some(RecordFlaw::Checksum))
     }
 
     /// Adds the record at the current position to the index. `entry` is the offset of its transaction bytes
@@ -319,6 +355,27 @@ pub(crate) mod tests {
         bytes.resize(bytes.len() + pad, 0);
         disk.create_new(&path).unwrap().write_all_at(&bytes, 0).unwrap();
         (disk, path)
+    }
+
+    #[test]
+    fn a_large_record_is_buffered_only_if_it_is_valid() {
+        let (disk, path) = segment(&[], 0);
+        let mut record = Vec::new();
+        format::frame(&entry(1, UNVERIFIED_BYTES + 5), &mut record);
+        let last = record.len() - 1;
+        for (flipped, flaw) in [
+            (None, None),
+            (Some(last - 1), Some(RecordFlaw::Checksum)),
+            (Some(last), Some(RecordFlaw::Unclosed)),
+        ] {
+            let mut bytes = record.clone();
+            flipped.into_iter().for_each(|at| bytes[at] ^= 1);
+            disk.open_write(&path).unwrap().write_all_at(&bytes, HEADER as u64).unwrap();
+            let mut reader = SegmentReader::open(&disk, &path).unwrap();
+            assert_eq!(reader.next_entry().unwrap().is_some(), flaw.is_none());
+            assert_eq!(reader.end().and_then(|end| end.flaw), flaw);
+            assert_eq!(reader.buf.len() > UNVERIFIED_BYTES, flaw.is_none());
+        }
     }
 
     fn read_all(disk: &MemDisk, path: &Path) -> (Vec<i64>, SegmentEnd) {

@@ -317,6 +317,9 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
             {
                 verify()?;
             }
+            if self.buf.try_reserve(self.step).is_err() {
+                return Err(self.out_of_memory(n));
+            }
             self.buf.resize(have + self.step, 0);
             let got = self.source.read(self.buf.get_mut(have..).unwrap_or(&mut []));
             self.buf.truncate(have + *got.as_ref().unwrap_or(&0));
@@ -328,6 +331,14 @@ impl<R: Read> SnapshotReadBuffer<'_, R> {
             }
         }
         Ok(self.left() >= n)
+    }
+
+    /// This is no evidence of damage, because the record may be valid.
+    fn out_of_memory(&self, bytes: usize) -> StorageError {
+        let cause =
+            std::io::Error::other(format!("there is not enough memory for a record of {bytes} bytes"));
+        StorageError::io("cannot read", &self.path, &cause)
+            .with_remedy("raise the memory limit, or use a host with more memory")
     }
 
     /// Like `ensure`, but reports damage if `n` is implausibly large or the file ends first.

@@ -18,6 +18,9 @@ use super::krb5_ffi;
 use crate::config::settings::AuthSettings;
 use private_file::PrivateFile;
 
+/// A file that is not a krb5.conf at all has a problem in every line.
+const MAX_LISTED_PROBLEMS: usize = 10;
+
 /// Set if this process needs a generated profile.
 static GENERATED: OnceLock<GeneratedProfile> = OnceLock::new();
 
@@ -70,11 +73,13 @@ pub fn library_warning() -> Option<String> {
 
 fn find_defect(site: &Krb5Conf) -> Option<String> {
     let file = site.files.first()?.display();
-    let mut details = site.problems.clone();
-    match krb5_ffi::check_profile() {
-        Ok(()) if !site.has_skipped_section => return None,
-        Ok(()) => {}
-        Err(error) => details.push(error.text),
+    let mut details: Vec<_> = site.problems.iter().take(MAX_LISTED_PROBLEMS).cloned().collect();
+    if !site.is_endless {
+        match krb5_ffi::check_profile() {
+            Ok(()) if !site.has_skipped_section => return None,
+            Ok(()) => {}
+            Err(error) => details.push(error.text),
+        }
     }
     Some(format!("libkrb5 cannot use {file} as it is ({})", details.join("; ")))
 }

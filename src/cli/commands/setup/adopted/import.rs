@@ -12,7 +12,11 @@ use crate::commands::setup::error::SetupError;
 use crate::commands::setup::names::{Host, is_plain_word};
 use crate::commands::setup::plan::{Member, SetupPlan};
 use crate::commands::setup::session_secret::{self, SESSION_SECRET};
+use crate::common::input::read_file;
 use crate::config::quorum::{ConfiguredMember, MemberKind, parse_member};
+
+/// Maximum size of the description of a member, in bytes. It holds a few configuration files and key stores.
+const DESCRIPTION_BYTES: u64 = 256 << 20;
 
 /// Puts the members' files into the directory, and returns the options and the members that describe the site.
 pub(in crate::commands::setup) fn run(
@@ -68,7 +72,7 @@ fn read_descriptions(files: &[PathBuf]) -> Result<Vec<Description>, SetupError> 
     };
     let mut descriptions = Vec::new();
     for file in files {
-        let bytes = std::fs::read(file).map_err(|why| SetupError::unadoptable(file, why))?;
+        let bytes = read_file(file, DESCRIPTION_BYTES).map_err(|why| SetupError::unadoptable(file, why))?;
         let parsed = serde_json::from_slice::<Description>(&bytes).ok();
         let valid =
             parsed.filter(|own| own.contents.keys().chain(own.installation.files.keys()).all(is_expected));

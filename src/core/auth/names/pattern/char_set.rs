@@ -1,5 +1,9 @@
 //! Sets of characters, including Java's predefined classes and the names that `\p{...}` accepts.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 use regex::{Regex, RegexBuilder};
 
 use crate::limits::NAME_PATTERN_BYTES;
@@ -32,7 +36,7 @@ pub(super) enum CharSet {
     Any,
     Range(char, char, CaseFolding),
     /// A class that needs Unicode tables.
-    Unicode(Regex),
+    Unicode(Arc<Regex>),
     Union(Vec<CharSet>),
     Intersection(Vec<CharSet>),
     Complement(Box<CharSet>),
@@ -159,5 +163,26 @@ fn ranges(bounds: &str, folding: CaseFolding) -> CharSet {
 
 /// Builds a set from the contents of a class in the syntax of the `regex` crate.
 fn unicode_class(class: &str) -> Option<CharSet> {
-    RegexBuilder::new(&format!("[{class}]")).size_limit(NAME_PATTERN_BYTES).build().ok().map(CharSet::Unicode)
+    // A compiled class takes up to 60 kB, so all of its occurrences share one.
+    static IN_USE: Mutex<BTreeMap<String, Weak<Regex>>> = Mutex::new(BTreeMap::new());
+    let mut in_use = IN_USE.lock();
+    if let Some(compiled) = in_use.get(class).and_then(Weak::upgrade) {
+        return Some(CharSet::Unicode(compiled));
+    }
+    let compiled =
+        Arc::new(RegexBuilder::new(&format!("[{class}]")).size_limit(NAME_PATTERN_BYTES).build().ok()?);
+    in_use.retain(|_, other| other.strong_count() > 0);
+    in_use.insert(class.to_owned(), Arc::downgrade(&compiled));
+    Some(CharSet::Unicode(compiled))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_occurrences_of_a_class_share_its_tables() {
+        let both = [(); 2].map(|()| CharSet::property("L", false, false));
+        assert!(matches!(&both, [Some(CharSet::Unicode(a)), Some(CharSet::Unicode(b))] if Arc::ptr_eq(a, b)));
+    }
 }
