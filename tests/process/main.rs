@@ -28,6 +28,7 @@ mod lifecycle;
 mod locale;
 mod long_requests;
 mod metrics;
+mod named_files;
 mod plans;
 mod platform;
 mod readiness;

@@ -403,7 +403,8 @@ impl Reason {
             Reason::AuthTimeout => (
                 "AUTH_TIMEOUT",
                 "authentication did not complete in time",
-                "check whether the client's KDC or network is slow, or this member had lost contact with the ensemble",
+                "read the peer's log, and check whether its network or, with Kerberos, its KDC is slow, or this member had \
+                 lost contact with the ensemble",
             ),
             Reason::AuthCap => (
                 "AUTH_CAP",

@@ -28,6 +28,18 @@ impl Secret {
         Secret(Arc::new(Zeroizing::new(text.into())))
     }
 
+    /// Describes a mistake that editors often leave in the file of a password. The whitespace cannot simply be removed,
+    /// because it may really be part of the password.
+    pub fn likely_mistake(&self) -> Option<&'static str> {
+        match self.reveal().trim().len() {
+            0 => Some("contains no password"),
+            length if length < self.reveal().len() => {
+                Some("has spaces or empty lines around the password, which are treated as part of it")
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the secret text. Call this only where the value itself is needed.
     pub fn reveal(&self) -> &str {
         &self.0

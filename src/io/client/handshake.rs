@@ -146,9 +146,11 @@ async fn authenticate(
         challenge = Some(answer.map_err(|number| {
             let code =
                 Code::from_number(number).map_or_else(|| number.to_string(), |code| format!("{code:?}"));
-            failed(format!(
-                "{server} rejected the authentication with {code}; see the server's log for the reason"
-            ))
+            let advice = match client.password_mistake() {
+                Some(mistake) => format!("the file with the credentials {mistake}"),
+                None => "see the server's log for the reason".to_owned(),
+            };
+            failed(format!("{server} rejected the authentication with {code}; {advice}"))
         })?);
     }
     Err(failed(format!("{server} did not complete the SASL exchange within the maximum number of rounds")))

@@ -9,28 +9,45 @@
 use super::connect_string::HostPort;
 use super::stream::{BoxFuture, SaslClient, SaslSession, SaslStep};
 use crate::auth::sasl::AuthRefusal;
-use crate::kerberos::initiator::{Conversation, Initiator, InitiatorConfig, InitiatorStep};
+use crate::kerberos::initiator::{
+    Conversation, Initiator, InitiatorConfig, InitiatorCredentials, InitiatorStep,
+};
 use std::sync::Arc;
 
 /// Authenticates each connection of a session with Kerberos or DIGEST-MD5.
 #[derive(Debug)]
-pub struct ClientAuthenticator(Arc<Initiator>);
+pub struct ClientAuthenticator {
+    initiator: Arc<Initiator>,
+    password_mistake: Option<&'static str>,
+}
 
 impl ClientAuthenticator {
     /// Creates the authenticator. It reads no file and contacts no KDC until the first connection is made.
     pub fn new(outward: InitiatorConfig) -> ClientAuthenticator {
-        ClientAuthenticator(Arc::new(Initiator::new(outward)))
+        let password_mistake = match &outward.credentials {
+            InitiatorCredentials::Password { password, .. } => password.likely_mistake(),
+            _ => None,
+        };
+        ClientAuthenticator { initiator: Arc::new(Initiator::new(outward)), password_mistake }
     }
 
     /// Starts an exchange with `host`. If the KDC has no principal for it, the principal of `fallback` is used.
     pub fn begin_with_fallback(&self, host: String, fallback: Option<String>) -> Box<dyn SaslSession> {
-        Box::new(ClientSaslExchange(ExchangeState::NotStarted { initiator: self.0.clone(), host, fallback }))
+        Box::new(ClientSaslExchange(ExchangeState::NotStarted {
+            initiator: self.initiator.clone(),
+            host,
+            fallback,
+        }))
     }
 }
 
 impl SaslClient for ClientAuthenticator {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String> {
         Ok(self.begin_with_fallback(server.host.clone(), None))
+    }
+
+    fn password_mistake(&self) -> Option<&'static str> {
+        self.password_mistake
     }
 }
 
@@ -103,7 +120,7 @@ mod tests {
     use super::*;
     use crate::config::Secret;
     use crate::kerberos::digest_md5::CLIENTS;
-    use crate::kerberos::initiator::{InitiatorCredentials, ServiceRule};
+    use crate::kerberos::initiator::ServiceRule;
 
     #[tokio::test]
     async fn an_exchange_keeps_its_state_across_blocking_threads() {

@@ -57,4 +57,9 @@ pub trait SaslClient: Send + Sync {
     /// Starts an exchange with `server`. Kerberos needs the server's host name, because it is part of the
     /// service principal.
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String>;
+
+    /// Describes a likely mistake in the file of the password, to be reported if a server rejects it.
+    fn password_mistake(&self) -> Option<&'static str> {
+        None
+    }
 }

@@ -58,6 +58,7 @@ fn their_number_lifetime_and_bytes_are_bounded() {
         assert!(closed_by_server(quiet.stream()), "a client that does not log in is disconnected");
     }
     server.logged("AUTH_TIMEOUT");
+    server.logged("the client has sent no SASL token");
     assert!(Wire::connect(server.port(), 10_000).is_ok(), "closed connections hold no slots");
 }
 

@@ -124,6 +124,8 @@ impl std::error::Error for ContainerError {}
 pub(crate) enum ContainerWarning {
     /// The file given in a `_FILE` variable cannot be read, so the plain variable is used instead.
     UnreadableVariable { variable: String },
+    /// A password has whitespace around it.
+    SuspectPassword { variable: String, mistake: &'static str },
     /// The Bitnami volume is mounted, but the data directory is outside it.
     DataOutsideVolume { data: PathBuf },
     /// A configuration file is mounted at a path that the entry point does not read.
@@ -152,6 +154,9 @@ impl fmt::Display for ContainerWarning {
             Self::UnreadableVariable { variable } => {
                 write!(f, "the file given in {variable}_FILE cannot be read, so {variable} is used instead; \
                      mount the file")
+            }
+            Self::SuspectPassword { variable, mistake } => {
+                write!(f, "{variable} or its file {mistake}; correct it unless that is intended")
             }
             Self::DataOutsideVolume { data } => write!(
                 f,

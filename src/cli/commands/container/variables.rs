@@ -9,6 +9,7 @@ use std::io;
 
 use super::report::{ContainerError, ContainerWarning};
 use crate::common::input::read_config_file;
+use crate::config::Secret;
 use crate::config::finding::clip;
 use crate::host::configuration::unquote;
 
@@ -69,7 +70,12 @@ impl ContainerEnv {
 
     /// Returns a password. Quotes and spaces are kept, because they may be part of it.
     pub(crate) fn secret(&self, name: &str) -> Result<Option<String>, ContainerError> {
-        self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()
+        let value =
+            self.raw(name)?.map(|value| one_line(name, value.trim_end_matches(['\n', '\r']))).transpose()?;
+        if let Some(mistake) = value.as_deref().and_then(|value| Secret::new(value).likely_mistake()) {
+            self.warn(ContainerWarning::SuspectPassword { variable: name.to_owned(), mistake });
+        }
+        Ok(value)
     }
 
     /// Returns a value that may span several lines, without surrounding quotes. The result is empty if the

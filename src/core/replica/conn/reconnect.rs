@@ -42,6 +42,11 @@ impl Conn {
         }
     }
 
+    /// Returns whether the client has begun a SASL exchange.
+    pub fn has_sent_sasl_token(&self) -> bool {
+        self.login.is_in_progress() || self.login.is_challenged() || self.login().is_some()
+    }
+
     /// Whether a request with this op code shows that the client has finished authenticating.
     fn has_authenticated(&self, op: Option<OpCode>) -> bool {
         // A client that is waiting for its KDC may send a ping before its first token, so a ping does not

@@ -40,6 +40,8 @@ struct Caps {
 /// Tracks the sessions that have not authenticated yet.
 pub(crate) struct UnauthenticatedSessions {
     caps: Caps,
+    /// Whether clients can authenticate with DIGEST-MD5.
+    offers_passwords: bool,
     state: Mutex<SlotTable>,
 }
 
@@ -142,14 +144,14 @@ impl SlotTable {
 
 impl UnauthenticatedSessions {
     /// Creates an empty table with the limits from the settings.
-    pub(crate) fn new(auth: &AuthSettings) -> UnauthenticatedSessions {
+    pub(crate) fn new(auth: &AuthSettings, offers_passwords: bool) -> UnauthenticatedSessions {
         let caps = Caps {
             per_source: auth.without_login_per_source,
             total: auth.without_login_max,
             time: Duration::from_millis(u64::from(auth.without_login_timeout_ms)),
             bytes: u64::from(auth.without_login_bytes),
         };
-        UnauthenticatedSessions { caps, state: Mutex::default() }
+        UnauthenticatedSessions { caps, offers_passwords, state: Mutex::default() }
     }
 
     /// Starts the authentication timeout of a newly accepted connection.
@@ -257,8 +259,16 @@ impl UnauthenticatedSessions {
     }
 
     /// Returns the refusal for a connection that did not authenticate in time.
-    pub(crate) fn timeout_refusal(&self) -> AuthRefusal {
-        let detail = format!("sessionsWithoutLogin.timeoutMs is {}", self.caps.time.as_millis());
+    pub(crate) fn timeout_refusal(&self, conn: &Conn) -> AuthRefusal {
+        let cause = match (conn.has_sent_sasl_token(), self.offers_passwords) {
+            (true, _) => "the client has not finished its SASL exchange",
+            (false, false) => "the client has sent no SASL token",
+            (false, true) => {
+                "the client has sent no SASL token, as recent Java clients do if they have a password but lack \
+                 -Dzookeeper.fips-mode=false"
+            }
+        };
+        let detail = format!("{cause}; sessionsWithoutLogin.timeoutMs is {}", self.caps.time.as_millis());
         AuthRefusal::new(Reason::AuthTimeout, detail)
     }
 }
@@ -292,7 +302,7 @@ mod tests {
             without_login_bytes: 1000,
             ..AuthSettings::default()
         };
-        UnauthenticatedSessions::new(&auth)
+        UnauthenticatedSessions::new(&auth, false)
     }
 
     #[test]

@@ -121,9 +121,9 @@ impl ClientService {
         audit: Option<Auditor>,
     ) -> ClientService {
         let metrics = Arc::clone(monitor.metrics());
-        let unauthenticated = Enforcement::of(&settings.auth)
-            .is_secure()
-            .then(|| Arc::new(UnauthenticatedSessions::new(&settings.auth)));
+        let unauthenticated = Enforcement::of(&settings.auth).is_secure().then(|| {
+            Arc::new(UnauthenticatedSessions::new(&settings.auth, !settings.password_users().is_empty()))
+        });
         let audit_backpressure = audit.as_ref().map(|audit| AuditBackpressure::new(audit.trail()));
         ClientService {
             state,
@@ -170,7 +170,7 @@ impl ClientService {
             };
             if let Some(serving) = self.state.running() {
                 for conn in due.into_iter().filter(|conn| !meets_auth_requirement(&serving.shared, conn)) {
-                    note_refusal(&serving.shared, &conn, "", &unauthenticated.timeout_refusal());
+                    note_refusal(&serving.shared, &conn, "", &unauthenticated.timeout_refusal(&conn));
                     conn.close_after_flush();
                     conn.wake();
                 }

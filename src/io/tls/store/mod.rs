@@ -248,14 +248,7 @@ fn load_with<T>(
 /// Like ZooKeeper, the server removes only one trailing line ending, because a password may really end in a
 /// space. Whitespace is therefore reported only after the password has failed to open the store.
 fn diagnose_password_file(from: &Path, password: &Secret, store: &Path) -> Option<TlsError> {
-    let text = password.reveal();
-    let what = match text.trim().len() {
-        0 => "contains no password",
-        length if length < text.len() => {
-            "has spaces or empty lines around the password, which are treated as part of it"
-        }
-        _ => return None,
-    };
+    let what = password.likely_mistake()?;
     let what = format!("{what}, and {} cannot be opened", store.display());
     Some(TlsError::file(from, what, "write only the password to this file, on a single line"))
 }
