@@ -217,8 +217,8 @@ impl Reason {
             Reason::KrbEnctype => (
                 "KRB_ENCTYPE",
                 "the client, the KDC and the service key have no permitted encryption type in common",
-                "create AES keys for the service and export the keytab again; do not enable weak \
-                 encryption types",
+                "run `oxkeeper doctor keytab`; add an AES type that is missing to permitted_enctypes in krb5.conf, \
+                 or create AES keys if the service has none; do not enable weak encryption types",
             ),
             Reason::KrbKeytab => (
                 "KRB_KEYTAB",

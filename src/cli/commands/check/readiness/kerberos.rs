@@ -6,7 +6,12 @@ use super::action::{Readiness, Urgency};
 use super::process::JavaProcess;
 use crate::config::finding::clip;
 use crate::config::{Settings, keys};
+use crate::kerberos::keytab::{self, enctype_name};
 use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
+use crate::kerberos::krb5_ffi::enctypes::EnctypeList;
+
+/// The encryption types that Java can decrypt, in the order in which KDCs usually prefer them for tickets.
+const JAVA_TYPES: [i32; 6] = [20, 19, 18, 17, 16, 23];
 
 pub(super) fn check(settings: &Settings, process: Option<&JavaProcess>, report: &mut Readiness) {
     let sasl = &settings.quorum.sasl;
@@ -16,12 +21,61 @@ pub(super) fn check(settings: &Settings, process: Option<&JavaProcess>, report: 
     if needs_kdc {
         check_kdcs(&Krb5Conf::of_process(), report);
     }
+    if needs_kdc || settings.accepts_kerberos() {
+        if let Some(permitted) = EnctypeList::Permitted.types() {
+            check_key_types(settings, &Krb5Conf::of_process(), &permitted, report);
+        }
+        report
+            .skip("Kerberos logins, which need the KDC: run oxkeeper doctor keytab with this configuration");
+    }
     if let Some(process) = process
         && (needs_kdc || settings.accepts_kerberos())
         && settings.auth.krb5_conf.is_none()
     {
         check_file_of_jdk(process, report);
     }
+}
+
+/// Java decrypts a ticket with any key in the keytab, and applies `permitted_enctypes` only to the session key. libkrb5
+/// applies that list to the ticket too.
+fn check_key_types(settings: &Settings, conf: &Krb5Conf, permitted: &[i32], report: &mut Readiness) {
+    let sasl = &settings.quorum.sasl;
+    let members = sasl.enable.then_some(&sasl.server_login_context);
+    for name in [&settings.auth.sasl_serverconfig].into_iter().chain(members) {
+        let Some(login) = settings.jaas.as_ref().and_then(|jaas| jaas.section(name)?.kerberos()) else {
+            continue;
+        };
+        let Some((file, principal)) = login.keytab.zip(login.principal) else { continue };
+        // An unreadable keytab has already been reported as an error.
+        let Ok(keys) = keytab::read(&file) else { continue };
+        let service = principal.split(['/', '@']).next().unwrap_or_default();
+        let own =
+            keys.entries.iter().filter(|key| service == "*" || key.primary().eq_ignore_ascii_case(service));
+        let held: Vec<i32> = own.map(|key| key.enctype).collect();
+        let Some((urgency, refused)) = refused_types(&held, permitted) else { continue };
+        let names = refused.into_iter().map(enctype_name).collect::<Vec<_>>().join(" ");
+        let cause = match conf.first(&["libdefaults", EnctypeList::Permitted.setting()]) {
+            Some(list) => format!("`permitted_enctypes = {}` in krb5.conf", clip(list)),
+            None => "the encryption types that libkrb5 permits by default".to_owned(),
+        };
+        let problem = format!(
+            "with {cause}, Oxkeeper would refuse tickets for the keys {names} of section {name} in {}, which ZooKeeper \
+             can accept",
+            file.display()
+        );
+        let remedy = "add these types to permitted_enctypes, unless oxkeeper doctor keytab shows that the KDC uses \
+                      another; replace RC4 or DES3 keys with AES keys instead";
+        report.add("krb5-enctypes", urgency, problem, remedy);
+    }
+}
+
+/// Returns the types among `held` that are not permitted, and that a KDC would prefer to all that are.
+fn refused_types(held: &[i32], permitted: &[i32]) -> Option<(Urgency, Vec<i32>)> {
+    let preferred = JAVA_TYPES.into_iter().filter(|enctype| held.contains(enctype));
+    let refused: Vec<i32> = preferred.take_while(|enctype| !permitted.contains(enctype)).collect();
+    let has_usable_key = held.iter().any(|enctype| permitted.contains(enctype));
+    (!refused.is_empty())
+        .then_some((if has_usable_key { Urgency::Advised } else { Urgency::Required }, refused))
 }
 
 fn check_file_of_jdk(process: &JavaProcess, report: &mut Readiness) {
@@ -65,5 +119,14 @@ mod tests {
             check_kdcs(&Krb5Conf::read(&[file.path().to_owned()]), &mut report);
             assert_eq!(report.ready, is_ready, "{kdc}");
         }
+    }
+
+    #[test]
+    fn only_a_forbidden_key_that_the_kdc_may_prefer_needs_an_action() {
+        assert_eq!(refused_types(&[18, 20], &[18]), Some((Urgency::Advised, vec![20])));
+        assert_eq!(refused_types(&[18, 17, 23], &[23]), Some((Urgency::Advised, vec![18, 17])));
+        assert_eq!(refused_types(&[23], &[18, 17]), Some((Urgency::Required, vec![23])));
+        assert_eq!(refused_types(&[18, 17, 16, 23, 26], &[18]), None);
+        assert_eq!(refused_types(&[], &[18]), None);
     }
 }
