@@ -3,6 +3,7 @@
 
 mod clients;
 mod config_values;
+mod jaas;
 mod mixed;
 mod oracle;
 mod principal_names;

@@ -8,8 +8,11 @@
 //! };
 //! ```
 //!
-//! A comment starts with `//`, or with a `#` that follows whitespace, or is enclosed in `/* */`. As in Java's
-//! `ConfigFile`, `${name}` in a value expands to a system property. The options of Sun's and IBM's Kerberos
+//! A file that Java's `ConfigFile` accepts has the same meaning here, which `tests/interop/jaas` checks. In addition, a
+//! `#` after whitespace starts a comment, and a value such as a number or a path needs no quotes. Java takes the slash in
+//! such a value for the start of a comment, so its line is recorded in [`Jaas::bare_slashes`].
+//!
+//! `${name}` in a value expands to a system property. The options of Sun's and IBM's Kerberos
 //! modules (see [`LoginModule::kerberos`]) and of ZooKeeper's digest module are understood.
 //!
 //! # Invariants
@@ -31,6 +34,8 @@ use super::secret::Secret;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Jaas {
     pub sections: Vec<JaasSection>,
+    /// The lines on which a word without quotes contains a slash.
+    pub bare_slashes: BTreeSet<usize>,
 }
 
 /// One section, such as `Server`, `Client`, `QuorumServer` or `QuorumLearner`.
@@ -229,16 +234,23 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         let what = format!("a file of at most {CONFIG_MAX_BYTES} bytes");
         return Err(BadJaas { line: 1, expected: what });
     }
-    let mut reader = JaasParser { rest: text, line: 1, at_start: true, budget: CONFIG_MAX_BYTES, property };
+    let mut reader = JaasParser {
+        rest: text,
+        line: 1,
+        at_start: true,
+        budget: CONFIG_MAX_BYTES,
+        bare_slashes: BTreeSet::new(),
+        property,
+    };
     let mut jaas = Jaas::default();
     let mut names = BTreeSet::new();
-    while let Some(token) = reader.next()? {
+    while let Some(token) = reader.next(Position::Section)? {
         let line = reader.line;
         let name = reader.word(token, "the name of a section")?;
         reader.expect('{')?;
         let mut section = JaasSection { name, line, modules: Vec::new() };
         loop {
-            let token = reader.require_token("a login module or '}'")?;
+            let token = reader.require_token(Position::Name, "a login module or '}'")?;
             if token == JaasToken::Punctuation('}') {
                 break;
             }
@@ -251,7 +263,16 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         }
         jaas.sections.push(section);
     }
-    Ok(jaas)
+    Ok(Jaas { bare_slashes: reader.bare_slashes, ..jaas })
+}
+
+/// What the next word would be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Position {
+    Section,
+    /// A class, a control flag or the name of an option.
+    Name,
+    Value,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -268,6 +289,7 @@ struct JaasParser<'a> {
     at_start: bool,
     /// How many more bytes `${name}` expansions may add.
     budget: usize,
+    bare_slashes: BTreeSet<usize>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
@@ -277,7 +299,7 @@ impl JaasParser<'_> {
         let line = self.line;
         let class = self.word(first, "the class name of a login module")?;
         let what = "required, requisite, sufficient or optional";
-        let token = self.require_token(what)?;
+        let token = self.require_token(Position::Name, what)?;
         let flag = match self.word(token, what)?.to_ascii_lowercase().as_str() {
             "required" => JaasControlFlag::Required,
             "requisite" => JaasControlFlag::Requisite,
@@ -287,13 +309,13 @@ impl JaasParser<'_> {
         };
         let mut options = BTreeMap::new();
         loop {
-            let token = self.require_token("an option or ';'")?;
+            let token = self.require_token(Position::Name, "an option or ';'")?;
             if token == JaasToken::Punctuation(';') {
                 return Ok(LoginModule { class, flag, line, options });
             }
             let name = self.word(token, "an option or ';'")?;
             self.expect('=')?;
-            let token = self.require_token("the value of an option")?;
+            let token = self.require_token(Position::Value, "the value of an option")?;
             let value = self.word(token, "the value of an option")?;
             options.insert(name, Secret::new(value));
         }
@@ -311,12 +333,12 @@ impl JaasParser<'_> {
     }
 
     /// Returns the next token, or an error if the input has ended.
-    fn require_token(&mut self, expected: &str) -> Result<JaasToken, BadJaas> {
-        self.next()?.ok_or_else(|| self.error(expected))
+    fn require_token(&mut self, position: Position, expected: &str) -> Result<JaasToken, BadJaas> {
+        self.next(position)?.ok_or_else(|| self.error(expected))
     }
 
     fn expect(&mut self, mark: char) -> Result<(), BadJaas> {
-        match self.next()? {
+        match self.next(Position::Name)? {
             Some(JaasToken::Punctuation(c)) if c == mark => Ok(()),
             _ => Err(self.error(&format!("'{mark}'"))),
         }
@@ -329,78 +351,51 @@ impl JaasParser<'_> {
     }
 
     /// Skips whitespace and comments.
-    fn skip(&mut self) -> Result<(), BadJaas> {
+    fn skip(&mut self, position: Position) {
         let mut after_blank = std::mem::take(&mut self.at_start);
         loop {
-            let blanks = self.rest.len() - self.rest.trim_start().len();
+            let blanks = self.rest.len() - self.rest.trim_start_matches(is_blank).len();
             after_blank |= blanks > 0;
             self.advance(blanks);
-            let end = if self.rest.starts_with("//") || (after_blank && self.rest.starts_with('#')) {
+            let starts_comment = |after: &str| {
+                position != Position::Value || after.starts_with('/') || after.starts_with(is_blank)
+            };
+            let end = if let Some(body) = self.rest.strip_prefix("/*") {
+                // As in Java's `StreamTokenizer`, the opening `*` cannot also close the comment, but the end of the file can.
+                self.rest.len() - body.split_once("*/").map_or(0, |(_, after)| after.len())
+            } else if self.rest.strip_prefix('/').is_some_and(starts_comment)
+                || (after_blank && self.rest.starts_with('#'))
+            {
                 self.rest.find(['\n', '\r']).unwrap_or(self.rest.len())
-            } else if let Some(body) = self.rest.strip_prefix("/*") {
-                // As in Java's `StreamTokenizer`, the opening `*` cannot also close the comment: `/*/` only
-                // starts one.
-                let (_, after) = body.split_once("*/").ok_or_else(|| self.error("the end of a comment"))?;
-                self.rest.len() - after.len()
             } else {
-                return Ok(());
+                return;
             };
             self.advance(end);
         }
     }
 
-    fn next(&mut self) -> Result<Option<JaasToken>, BadJaas> {
-        self.skip()?;
-        let Some(first) = self.rest.chars().next() else {
-            return Ok(None);
-        };
-        match first {
-            '{' | '}' | ';' | '=' => {
+    fn next(&mut self, position: Position) -> Result<Option<JaasToken>, BadJaas> {
+        self.skip(position);
+        let (word, length) = match self.rest.chars().next() {
+            None => return Ok(None),
+            Some(mark @ ('{' | '}' | ';' | '=')) => {
                 self.advance(1);
-                Ok(Some(JaasToken::Punctuation(first)))
+                return Ok(Some(JaasToken::Punctuation(mark)));
             }
-            '"' => self.quoted().map(Some),
-            _ => {
-                let ends = |c: char| c.is_whitespace() || matches!(c, '{' | '}' | ';' | '=' | '"');
-                // A `${name}` reference is part of the word, although braces otherwise end it.
-                let mut end = 0;
-                while let Some(c) = self.rest.get(end..).and_then(|r| r.chars().next()) {
-                    let rest = self.rest.get(end..).unwrap_or_default();
-                    end += match rest.strip_prefix("${").and_then(closing_brace) {
-                        Some(close) => close + 3,
-                        None if ends(c) => break,
-                        None => c.len_utf8(),
-                    };
+            Some(quote @ ('"' | '\'')) => match unquote(self.rest, quote) {
+                (text, length) if position == Position::Value => (self.expand(&text)?, length),
+                literal => literal,
+            },
+            Some(_) => {
+                let word = bare_word(self.rest, position);
+                if word.contains('/') {
+                    self.bare_slashes.insert(self.line);
                 }
-                let word = self.rest.get(..end).unwrap_or_default();
-                let word = self.expand(word)?;
-                self.advance(end);
-                Ok(Some(JaasToken::Word(word)))
+                (self.expand(word)?, word.len())
             }
-        }
-    }
-
-    fn quoted(&mut self) -> Result<JaasToken, BadJaas> {
-        let mut text = String::new();
-        let mut chars = self.rest.char_indices().skip(1);
-        while let Some((at, c)) = chars.next() {
-            match c {
-                '"' => {
-                    let text = self.expand(&text)?;
-                    self.advance(at + 1);
-                    return Ok(JaasToken::Word(text));
-                }
-                '\n' => break,
-                '\\' => text.extend(chars.next().map(|(_, c)| match c {
-                    'n' => '\n',
-                    't' => '\t',
-                    'r' => '\r',
-                    c => c,
-                })),
-                c => text.push(c),
-            }
-        }
-        Err(self.error("a closing quote on the same line"))
+        };
+        self.advance(length);
+        Ok(Some(JaasToken::Word(word)))
     }
 
     /// Expands `${name}` references to system properties. As in Java, an undefined property is an error.
@@ -408,6 +403,14 @@ impl JaasParser<'_> {
         let mut out = String::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once("${") {
+            // Java leaves `${{...}}` as it is.
+            if after.starts_with('{') {
+                let (literal, tail) =
+                    rest.split_at(rest.len() - after.split_once("}}").map_or(0, |(_, tail)| tail.len()));
+                out.push_str(literal);
+                rest = tail;
+                continue;
+            }
             let Some((name, tail)) = after.split_once('}') else {
                 break;
             };
@@ -429,6 +432,69 @@ impl JaasParser<'_> {
         out.push_str(rest);
         Ok(out)
     }
+}
+
+fn is_blank(c: char) -> bool {
+    c <= ' ' || c.is_whitespace()
+}
+
+/// Returns the word without quotes at the start of `text`.
+fn bare_word(text: &str, position: Position) -> &str {
+    let mut end = 0;
+    // Whether Java has read the same word so far. Otherwise it may be a URL, in which `//` is no comment.
+    let mut is_javas = true;
+    while let Some(c) = text[end..].chars().next() {
+        let rest = &text[end..];
+        // A `${name}` reference is part of the word, although braces otherwise end it.
+        if let Some(close) =
+            rest.strip_prefix("${").and_then(closing_brace).filter(|_| position != Position::Section)
+        {
+            end += close + 3;
+            is_javas = false;
+            continue;
+        }
+        let ends_for_java = match position {
+            Position::Value => rest.starts_with("//") || rest.starts_with("/*"),
+            Position::Section | Position::Name => matches!(c, '/' | '\''),
+        };
+        if is_blank(c) || matches!(c, '{' | '}' | ';' | '=' | '"') || (is_javas && ends_for_java) {
+            break;
+        }
+        is_javas &= c.is_ascii_alphanumeric() || !c.is_ascii() || matches!(c, '$' | '_' | '-' | '*' | '.');
+        end += c.len_utf8();
+    }
+    &text[..end]
+}
+
+/// Returns the value and the length of the string at the start of `text`. As in Java, the end of the line also ends it.
+fn unquote(text: &str, quote: char) -> (String, usize) {
+    let mut value = String::new();
+    let mut chars = text.char_indices().skip(1).peekable();
+    while let Some((at, c)) = chars.next() {
+        match c {
+            '\n' | '\r' => return (value, at),
+            c if c == quote => return (value, at + 1),
+            '\\' => value.extend(chars.next().map(|(_, escaped)| match escaped {
+                'a' => '\x07',
+                'b' => '\x08',
+                'f' => '\x0c',
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                'v' => '\x0b',
+                '0'..='7' => {
+                    let most = if escaped <= '3' { 2 } else { 1 };
+                    let more = std::iter::from_fn(|| chars.next_if(|(_, c)| c.is_digit(8))).take(most);
+                    char::from(
+                        more.fold(escaped as u8 - b'0', |code, (_, digit)| code * 8 + (digit as u8 - b'0')),
+                    )
+                }
+                other => other,
+            })),
+            c => value.push(c),
+        }
+    }
+    (value, text.len())
 }
 
 /// Returns the offset of the brace that closes a `${name}`. The search is limited to 256 bytes, which keeps

@@ -481,6 +481,16 @@ impl ConfigLoader<'_> {
         };
         match parse_jaas(&text, &property) {
             Ok(jaas) => {
+                if let Some(line) = jaas.bare_slashes.first() {
+                    let what =
+                        "a value with a slash has no quotes, so ZooKeeper would ignore the rest of this line";
+                    findings.warn(
+                        &ConfigLocation::line(&source, *line),
+                        "",
+                        what,
+                        "put the value in double quotes",
+                    );
+                }
                 rules::check_jaas(&jaas, settings, &ConfigLocation::whole(&source), findings);
                 settings.jaas = Some(Arc::new(jaas));
                 self.out.jaas.clone_from(&settings.jaas);

@@ -39,7 +39,7 @@ fn the_star_that_opens_a_comment_does_not_close_it() {
     let names = |text| -> Vec<String> { read(text).unwrap().sections.into_iter().map(|s| s.name).collect() };
     assert_eq!(names("/*/ A { }; */ B { };"), ["B"]);
     assert_eq!(names("/**/ A { };"), ["A"]);
-    assert_eq!(read("/*/ A { };").unwrap_err().expected, "the end of a comment");
+    assert_eq!(names("/*/ A { };"), [""; 0]);
 }
 
 #[test]
@@ -92,12 +92,20 @@ fn an_error_names_its_line_and_what_was_expected() {
     let error = |text: &str| read(text).map_err(|e| (e.line, e.expected)).unwrap_err();
     assert_eq!(error("A {\n x.Y required\n a=1\n}"), (4, "an option or ';'".to_owned()));
     assert_eq!(error("A {\n x.Y needed;\n};").0, 2);
-    assert_eq!(error("A {\n x.Y required a=\"1\n\"; };").0, 2);
+    assert_eq!(error("A {\n x.Y required a=\"1\n\"; };").0, 3);
     assert_eq!(error("A { };\nA { };"), (2, "section A to appear only once".to_owned()));
     assert_eq!(error("A { x required p=${nope}; };").1, "the system property in ${nope} to be defined");
     assert_eq!(error("A { } B"), (1, "';'".to_owned()));
-    assert_eq!(error("/* A").1, "the end of a comment");
     assert_eq!(read("").unwrap(), Jaas::default());
+}
+
+#[test]
+fn a_value_that_java_would_refuse_needs_no_quotes() {
+    for value in ["/etc//a.keytab", "zk/host@R", "file:///a", "12", "it's", "a#b"] {
+        let jaas = read(&format!("S {{\nm.M required a={value};\n}};")).unwrap();
+        assert_eq!(jaas.sections[0].modules[0].option("a"), Some(value));
+        assert_eq!(jaas.bare_slashes.contains(&2), value.contains('/'), "{value}");
+    }
 }
 
 #[test]
@@ -114,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn options_round_trip(options in proptest::collection::btree_map("[a-zA-Z_]{1,8}", "[^\"\\\\$\\n]{0,12}", 0..6)) {
+    fn options_round_trip(options in proptest::collection::btree_map("[a-zA-Z_]{1,8}", "[^\"\\\\$\\n\\r]{0,12}", 0..6)) {
         let list: String = options.iter().map(|(k, v)| format!(" {k}=\"{v}\"")).collect();
         let jaas = read(&format!("S {{ m.M optional{list}; }};")).unwrap();
         let read = &jaas.sections[0].modules[0].options;
