@@ -262,7 +262,7 @@ groups:
           runbook_url: file:///usr/share/doc/oxkeeper/alerts.md#oxkeepernearmaxbuffer
       # The gauge remembers five minutes, so a single burst does not last long enough.
       - alert: OxkeeperClientsTurnedAway
-        expr: oxkeeper_turned_away_addresses >= 2
+        expr: oxkeeper_turned_away_addresses{cause!~"handshake|policy"} >= 2
         for: 10m
         labels: {severity: warning}
         annotations:

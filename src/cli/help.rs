@@ -7,7 +7,7 @@ use clap::Command;
 
 const GROUPS: &[(&str, &[&str])] = &[
     ("Setup", &["setup", "init", "check", "keys"]),
-    ("Server", &["serve", "container", "reload", "status", "top", "transfer", "promote", "report"]),
+    ("Server", &["serve", "container", "reload", "trial", "status", "top", "transfer", "promote", "report"]),
     ("Data", &["shell", "du", "diff", "history", "prune"]),
     ("Security", &["acl", "doctor", "audit", "rescue"]),
     ("Backup and repair", &["backup", "restore", "undelete", "resolve", "fsck", "dump", "txnlog", "purge"]),

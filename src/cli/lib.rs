@@ -144,6 +144,7 @@ enum Command {
     Status(Box<status::StatusArgs>),
     Top(Box<top::TopArgs>),
     Transfer(transfer::TransferArgs),
+    Trial(Box<check::trial::TrialArgs>),
     /// Print, repair or truncate a transaction log
     ///
     /// Takes the same options as zkTxnLogToolkit.sh. The original file is never changed.
@@ -204,6 +205,7 @@ impl Command {
             Command::Status(args) => status::run(args),
             Command::Top(args) => top::run(args),
             Command::Transfer(args) => transfer::run(args),
+            Command::Trial(args) => check::trial::run(args),
             Command::Txnlog(raw) => txnlog::run(&raw.words),
             Command::Undelete(args) => undelete::run(args),
         }

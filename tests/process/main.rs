@@ -37,6 +37,7 @@ mod rescue;
 mod service;
 mod shell;
 mod shell_input;
+mod trials;
 mod turned_away;
 mod tutorial;
 

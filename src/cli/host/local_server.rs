@@ -72,6 +72,15 @@ impl ServerProcess {
 
 /// Asks the server with the process id `pid` about its clients.
 pub(crate) fn facts(pid: i32, query: &FactsQuery, timeout: Duration) -> Result<ClientFacts, FactsError> {
+    ask(pid, reload_socket::facts(pid, query), timeout)
+}
+
+/// Waits for the answer to a `request` to the server with the process id `pid`.
+pub(crate) fn ask<T>(
+    pid: i32,
+    request: impl Future<Output = Result<T, FactsError>>,
+    timeout: Duration,
+) -> Result<T, FactsError> {
     // The server closes the connection of another user, just as an earlier release closes that of every user.
     match Pid::from_raw(pid).map_or(Err(Errno::SRCH), test_kill_process) {
         Ok(()) => {}
@@ -79,7 +88,6 @@ pub(crate) fn facts(pid: i32, query: &FactsQuery, timeout: Duration) -> Result<C
         Err(_) => return Err(FactsError::NotRunning),
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let answer =
-        runtime.block_on(async { tokio::time::timeout(timeout, reload_socket::facts(pid, query)).await });
+    let answer = runtime.block_on(async { tokio::time::timeout(timeout, request).await });
     answer.map_err(|_| FactsError::Timeout(timeout))?
 }

@@ -32,6 +32,7 @@ pub use ip::is_in_network;
 
 pub use x509::identities as x509_identities;
 pub use x509::is_subject as is_x509_subject;
+pub use x509::{TlsOffer, TlsPeer};
 
 use crate::config::Secret;
 use crate::config::settings::DigestAlgorithm;

@@ -45,6 +45,16 @@ pub struct SaslLogin {
     pub service: Option<String>,
     /// The expiry time of the ticket, in seconds since the Unix epoch (GSSAPI only).
     pub expires_at: Option<i64>,
+    /// The key that has decrypted the ticket (GSSAPI only).
+    pub key: Option<ServiceKey>,
+}
+
+/// Identifies an entry of the server's keytab.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ServiceKey {
+    pub principal: String,
+    pub kvno: u32,
+    pub enctype: i32,
 }
 
 /// Describes why a peer was refused during the TLS handshake or authentication.

@@ -57,7 +57,14 @@ fn nothing_secret_is_printed() {
 }
 
 fn login(mechanism: Mechanism, principal: &str, id: &str) -> SaslLogin {
-    SaslLogin { mechanism, principal: principal.into(), id: id.into(), service: None, expires_at: None }
+    SaslLogin {
+        mechanism,
+        principal: principal.into(),
+        id: id.into(),
+        service: None,
+        expires_at: None,
+        key: None,
+    }
 }
 
 #[test]

@@ -8,6 +8,23 @@
 
 use crate::types::Id;
 
+/// What a client has offered in its first TLS message.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct TlsOffer {
+    /// A hash of all its cipher suites, which tells a client from a port scanner on the same host.
+    pub fingerprint: u32,
+    /// Those of its cipher suites that the server implements.
+    pub suites: Vec<u16>,
+}
+
+/// What a client has presented in a TLS handshake.
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub struct TlsPeer {
+    pub offer: TlsOffer,
+    /// The DER encoding of its certificates, if it has sent any.
+    pub chain: Vec<Vec<u8>>,
+}
+
 /// Returns the identities of a client whose certificate has the subject `name`, in Java's RFC 2253 format.
 ///
 /// The client always gets `x509:<name>`. If `name` equals `super_user`

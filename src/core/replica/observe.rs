@@ -35,6 +35,20 @@ pub enum Event<'a> {
         /// The size of the reply frame.
         bytes: usize,
     },
+    /// An access rule has refused a request, or has withheld a notification.
+    RefusedByRule {
+        conn: &'a Conn,
+        path: &'a str,
+        /// The client lacks all of these permissions.
+        bits: i32,
+        /// Whether the client could have proceeded without the rule.
+        is_allowed_by_acl: bool,
+    },
+    /// A part of a multi has failed, so none was applied. The result code of the multi itself is `Ok`.
+    MultiFailed {
+        conn: &'a Conn,
+        code: Code,
+    },
     /// A request was denied by an ACL, or because the client has not authenticated.
     Denied {
         /// The connection that sent the request.

@@ -92,7 +92,7 @@ impl Session {
 
     /// Returns whether only this server knows the session. A local session has no transaction and owns no
     /// ephemeral znodes.
-    pub(crate) fn is_local(&self) -> bool {
+    pub fn is_local(&self) -> bool {
         self.local.load(Ordering::Acquire)
     }
 

@@ -6,11 +6,12 @@
 //! | module | channel |
 //! |---|---|
 //! | [`problem`], [`headroom`], [`turned_away`], [`learners`] | the four-letter word `hlth` |
-//! | [`reload_socket`], [`client_facts`] | the reload socket |
+//! | [`reload_socket`], [`client_facts`], [`activity`] | the reload socket |
 //! | [`session_secret`] | `hlth`, the reload socket and inquiries |
 //! | [`sessions`] | the rescue socket |
 //! | [`member_report`] | inquiries on the election port |
 
+pub mod activity;
 pub mod client_facts;
 pub mod headroom;
 pub mod learners;

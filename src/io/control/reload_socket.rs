@@ -17,12 +17,15 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
+use super::activity::{Activity, ClientKey, MoveOrder};
 use super::client_facts::{ClientFacts, FactsQuery};
 use super::session_secret::RetirementVerdict;
 
 pub(crate) const REQUEST_BYTES: usize = 7;
 /// This request is followed by a [`FactsQuery`], and by the end of the stream.
 pub(crate) const FACTS_REQUEST: [u8; REQUEST_BYTES] = *b"client\n";
+/// This request is followed by a [`TrialQuery`], and by the end of the stream.
+pub(crate) const TRIAL_REQUEST: [u8; REQUEST_BYTES] = *b"trials\n";
 /// This request is followed by the time limit in seconds, in eight bytes.
 pub(crate) const RETIREMENT_REQUEST: [u8; REQUEST_BYTES] = *b"retire\n";
 /// Leaves room for the longest list of sessions, even if much of it has to be escaped.
@@ -66,10 +69,21 @@ pub enum FactsError {
     NotPermitted,
     #[error("the server does not report its clients, which needs release 0.7.0")]
     Unsupported,
+    #[error("the server does not count the work of its clients; restart it with this release")]
+    NoActivity,
     #[error("the server has not answered within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("the server gave no valid answer: {0}")]
     Connection(#[from] io::Error),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TrialQuery {
+    /// The reply is an [`Activity`].
+    Activity,
+    /// The reply lists the [`ClientKey`] of each connection that was closed.
+    Move(MoveOrder),
 }
 
 #[derive(Debug)]
@@ -97,6 +111,22 @@ pub async fn facts(pid: i32, query: &FactsQuery) -> Result<ClientFacts, FactsErr
     let stream = connect(pid).await.ok_or(FactsError::Unsupported)?;
     let query = serde_json::to_vec(query).expect("the query has no map");
     ask_if_known(stream, &[&FACTS_REQUEST[..], &query].concat()).await?.ok_or(FactsError::Unsupported)
+}
+
+/// Asks the server with this process id what it has served and refused. This changes nothing.
+pub async fn activity(pid: i32) -> Result<Activity, FactsError> {
+    ask_about_trial(pid, &TrialQuery::Activity).await
+}
+
+/// Makes the server with this process id close a few TLS connections, and returns their clients.
+pub async fn move_tls_clients(pid: i32, order: MoveOrder) -> Result<Vec<ClientKey>, FactsError> {
+    ask_about_trial(pid, &TrialQuery::Move(order)).await
+}
+
+async fn ask_about_trial<T: DeserializeOwned>(pid: i32, query: &TrialQuery) -> Result<T, FactsError> {
+    let stream = connect(pid).await.ok_or(FactsError::NoActivity)?;
+    let query = serde_json::to_vec(query).expect("the query has no map");
+    ask_if_known(stream, &[&TRIAL_REQUEST[..], &query].concat()).await?.ok_or(FactsError::NoActivity)
 }
 
 /// Asks the server with this process id to retire the automatic session secret, and to wait at most `seconds` for the

@@ -28,10 +28,15 @@ pub enum Cause {
     RequestSize,
     /// The keytab has no key that decrypts the client's ticket.
     Keytab,
+    /// A TLS handshake has failed after the client's offer.
+    Handshake,
+    /// A policy or `access.anonymous.*` has refused what the ACL allows.
+    Policy,
 }
 
 impl Cause {
-    pub const ALL: [Cause; 3] = [Cause::ConnectionLimit, Cause::RequestSize, Cause::Keytab];
+    pub const ALL: [Cause; 5] =
+        [Cause::ConnectionLimit, Cause::RequestSize, Cause::Keytab, Cause::Handshake, Cause::Policy];
 
     /// Returns the name in `hlth`, in JSON and in the labels of metrics.
     pub fn name(self) -> &'static str {
@@ -39,6 +44,8 @@ impl Cause {
             Cause::ConnectionLimit => "connection_limit",
             Cause::RequestSize => "request_size",
             Cause::Keytab => "keytab",
+            Cause::Handshake => "handshake",
+            Cause::Policy => "policy",
         }
     }
 }
@@ -115,7 +122,7 @@ mod tests {
     #[test]
     fn the_line_has_no_tab_and_is_read_back_beside_unknown_causes() {
         let recent = |count| RecentCount { count, seconds_since_last: 7 };
-        let counts = RecentCounts(Cause::ALL.into_iter().zip([1, 2, u64::MAX].map(recent)).collect());
+        let counts = RecentCounts(Cause::ALL.into_iter().zip([1, 2, 3, 4, u64::MAX].map(recent)).collect());
         assert!(!counts.to_string().contains('\t'));
         assert_eq!(RecentCounts::parse(&format!("Problems:\n{counts} later=1 later_age=2\n")), counts);
         assert!(RecentCounts::parse("Problems:\n").is_empty());

@@ -34,7 +34,7 @@ use super::store::KeytabFile;
 use super::token::{self, ApReq, DecryptedTicket};
 use super::unwrap::unwrap;
 use crate::auth::reason::Reason;
-use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin};
+use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, ServiceKey};
 use crate::limits::QUOTED_INPUT;
 use crate::os::clock;
 
@@ -247,6 +247,11 @@ impl GssapiExchange {
             id,
             service: Some(service),
             expires_at: Some(ends),
+            key: opened.map(|o| ServiceKey {
+                principal: o.service.clone(),
+                kvno: o.kvno,
+                enctype: request.ticket.enctype,
+            }),
         })
     }
 

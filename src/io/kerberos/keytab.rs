@@ -65,6 +65,11 @@ impl KeytabEntry {
         names::primary(&self.name)
     }
 
+    /// Returns whether `other` decrypts the same tickets.
+    pub fn has_same_key(&self, other: &KeytabEntry) -> bool {
+        self.enctype == other.enctype && self.key == other.key
+    }
+
     /// Returns the length of the key in bytes.
     pub fn key_length(&self) -> usize {
         self.key.len()

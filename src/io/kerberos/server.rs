@@ -122,7 +122,14 @@ impl ServerCallback {
     fn digest_login(&self, user: &str) -> Result<SaslLogin, AuthRefusal> {
         let mechanism = Mechanism::DigestMd5;
         let id = (self.names)(mechanism, user)?;
-        Ok(SaslLogin { mechanism, principal: user.to_owned(), id, service: None, expires_at: None })
+        Ok(SaslLogin {
+            mechanism,
+            principal: user.to_owned(),
+            id,
+            service: None,
+            expires_at: None,
+            key: None,
+        })
     }
 }
 

@@ -84,7 +84,8 @@ own_rows! {
          at the admin server, and of requests refused because the \
          client had not authenticated, by reason.";
     "oxkeeper_turned_away" "counter" "cause" "Number of connections that were refused by `maxClientCnxns` (`connection_limit`), of requests \
-         larger than `jute.maxbuffer` (`request_size`), and of Kerberos tickets that the keytab could not decrypt (`keytab`).";
+         larger than `jute.maxbuffer` (`request_size`), of Kerberos tickets that the keytab could not decrypt (`keytab`), \
+         of failed TLS handshakes (`handshake`), and of requests that an access rule has refused (`policy`).";
     "oxkeeper_turned_away_addresses" "gauge" "cause" "Number of client addresses that `oxkeeper_turned_away` has counted in the last \
          5 minutes. Above 64, it is a lower bound.";
     "oxkeeper_logins_by_key" "counter" "key" "Number of Kerberos authentications, by the service name and key version of the ticket. \

@@ -30,6 +30,7 @@
 //! | [`logins`] | successful and refused authentications |
 //! | [`tls`] | refused TLS handshakes and certificate reloads |
 //! | [`turned_away`] | the clients that were refused for a reason that the operator can remedy |
+//! | [`activity`] | the work and the refusals of each client |
 //! | [`stages`] | the time that requests spend in each processing stage |
 //! | [`slow`] | slow requests |
 //! | [`top`] | the busiest clients and path prefixes |
@@ -47,6 +48,7 @@
 
 #[cfg(test)]
 mod absent;
+pub(crate) mod activity;
 pub(crate) mod decisions;
 mod descriptions;
 pub(crate) mod exposition;

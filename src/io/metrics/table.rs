@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::activity::ActivityTable;
 use super::decisions::DecisionCounts;
 use super::kinds::{Counter, Detail, Kind, SUMMARY_CELLS, Summary};
 use super::logins::LoginCounts;
@@ -88,6 +89,7 @@ macro_rules! metrics {
             pub own: OxkeeperMetrics,
             /// The clients that were turned away.
             pub(crate) turned_away: TurnedAway,
+            pub(crate) activity: ActivityTable,
             /// The result of the scheduled backups.
             pub(crate) last_backup: Mutex<LastBackup>,
             /// The time that requests spend in each processing stage.
@@ -137,6 +139,7 @@ macro_rules! metrics {
                     tls: TlsCounts::default(),
                     own: OxkeeperMetrics::default(),
                     turned_away: TurnedAway::default(),
+                    activity: ActivityTable::default(),
                     last_backup: Mutex::default(),
                     stages: Stages::default(),
                     steps: Steps::default(),

@@ -25,7 +25,9 @@ use super::registry::{Registration, Registry};
 use super::service::{CloseReason, NetEvent, Service};
 use super::task::ConnectionTask;
 use super::waker::{KillReason, TaskWaker};
+use crate::auth::TlsOffer;
 use crate::auth::sasl::AuthRefusal;
+use crate::tls::offer::peer_of;
 use crate::tls::revocable::Revocable;
 use crate::tls::unify::{DetectedProtocol, detect};
 use crate::tls::{ServerTls, X509Identity};
@@ -70,12 +72,12 @@ pub(crate) struct ListenerContext<V: Service> {
 /// A stream that is ready to carry frames.
 enum NegotiatedStream {
     Plain(TcpStream),
-    Tls(Box<TlsStream<Revocable<EagerStream>>>, Option<X509Identity>),
+    Tls(Box<TlsStream<Revocable<EagerStream>>>, Option<X509Identity>, TlsOffer),
 }
 
 /// The reason why a connection ended before it could carry frames.
 enum NegotiationFailure {
-    Refused(AuthRefusal),
+    Refused(AuthRefusal, Option<TlsOffer>),
     Closed(CloseReason),
 }
 
@@ -123,9 +125,14 @@ async fn negotiate<V: Service>(
     };
     match (tls, from) {
         (Some(tls), Some(from)) => {
-            let (stream, identity) =
-                tls.accept(EagerStream(stream), from).await.map_err(NegotiationFailure::Refused)?;
-            Ok(NegotiatedStream::Tls(Box::new(stream), identity))
+            let mut offer = None;
+            match tls.accept_client(EagerStream(stream), from, &mut offer).await {
+                Ok((stream, identity)) => {
+                    let offer = offer.expect("a handshake begins with the client's offer");
+                    Ok(NegotiatedStream::Tls(Box::new(stream), identity, offer))
+                }
+                Err(refusal) => Err(NegotiationFailure::Refused(refusal, offer)),
+            }
         }
         _ => {
             front.service.count(NetEvent::Plain { local: from.is_some_and(|ip| ip.is_loopback()) });
@@ -152,8 +159,12 @@ impl<V: Service> NegotiatingConnection<'_, V> {
             NegotiatedStream::Plain(stream) => {
                 ConnectionTask::new(Connection::plain(stream, service, registration, limits)).await
             }
-            NegotiatedStream::Tls(stream, identity) => {
-                service.tls_established(registration.client(), identity.as_ref());
+            NegotiatedStream::Tls(stream, identity, offer) => {
+                service.tls_established(
+                    registration.client(),
+                    identity.as_ref(),
+                    peer_of(offer, stream.get_ref().1),
+                );
                 // The time spent in the handshake does not count toward the idle timeout.
                 registration.touch(service.now().mono);
                 ConnectionTask::new(Connection::new(*stream, service, registration, limits)).await;
@@ -166,8 +177,8 @@ impl<V: Service> NegotiatingConnection<'_, V> {
         let Some(registration) = self.registration.take() else { return };
         let service = &self.front.service;
         let why = match ended {
-            NegotiationFailure::Refused(refusal) => {
-                service.tls_refused(registration.peer(), refusal);
+            NegotiationFailure::Refused(refusal, offer) => {
+                service.tls_refused(registration.peer(), refusal, offer.as_ref());
                 &CloseReason::Handshake(refusal.reason)
             }
             NegotiationFailure::Closed(why) => why,

@@ -21,6 +21,7 @@ use tokio::runtime::Handle;
 use super::{ConnectionLimitReached, InputBudget, OutputBudget, TaskWaker};
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
+use crate::auth::{TlsOffer, TlsPeer};
 use crate::limits::OUTGOING_HARD;
 use crate::tls::X509Identity;
 use crate::types::{ConnId, Now};
@@ -103,7 +104,7 @@ const OVERSIZED_HEAD_BYTES: usize = 4096;
 
 /// A request that is larger than `jute.maxbuffer`.
 pub(crate) struct OversizedRequest {
-    length: i32,
+    pub length: i32,
     limit: usize,
     /// The beginning of the body, as far as it had arrived. It may contain secrets.
     pub head: Vec<u8>,
@@ -293,10 +294,10 @@ pub(crate) trait Service: Send + Sync + 'static {
 
     /// Reports a successful TLS handshake, with the identity from the client's certificate if it presented
     /// one. This is called before the connection's first frame.
-    fn tls_established(&self, client: &Arc<Self::Client>, identity: Option<&X509Identity>);
+    fn tls_established(&self, client: &Arc<Self::Client>, identity: Option<&X509Identity>, peer: TlsPeer);
 
-    /// Reports that a TLS handshake was refused.
-    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal);
+    /// Reports that a TLS handshake was refused. `offer` is `None` if the peer has sent none, or has gone away.
+    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal, offer: Option<&TlsOffer>);
 
     /// Determines whether the first four bytes of a connection are a four-letter word or a frame length.
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes;

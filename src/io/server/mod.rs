@@ -171,9 +171,7 @@ fn serve_until_shutdown(
                 reload(running, manager, again, Some(request))
             }
             MainEvent::Request(SocketRequest::Retirement(request)) => running.retirement.start(request),
-            MainEvent::Request(SocketRequest::Facts(request)) => {
-                request.answer(|query| lifecycle::client_facts::collect(running.reloader.monitor(), query));
-            }
+            MainEvent::Request(SocketRequest::Facts(request)) => request.answer(running.reloader.monitor()),
         }
     }
 }

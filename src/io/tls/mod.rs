@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`server`], [`client`] | accept and open TLS connections |
 //! | [`quorum`] | combines the two for connections between ensemble members |
+//! | [`offer`] | records what clients present in their handshakes |
 //! | [`members`] | warns if the members' certificates do not match the `server.N` lines |
 //! | [`unify`] | detects TLS on ports that also accept plaintext |
 //! | [`material`] | loads the key, trusted certificates and revocation lists of one side |
@@ -51,6 +52,7 @@ pub mod material;
 pub mod members;
 pub mod name;
 pub mod notice;
+pub(crate) mod offer;
 mod path;
 pub(crate) mod peers;
 mod policies;

@@ -13,6 +13,7 @@
 //! * A refusal is reconsidered regularly, because validity depends on the time.
 
 mod lists;
+pub mod preview;
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;

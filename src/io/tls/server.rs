@@ -22,7 +22,6 @@ use rustls::server::{NoServerSessionStorage, ServerSessionMemoryCache, WebPkiCli
 use rustls::{HandshakeKind, ServerConfig, ServerConnection};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use super::certificate::Certificate;
@@ -31,12 +30,14 @@ use super::fips::FIPS;
 use super::hosts;
 use super::material::Material;
 use super::notice::TlsNotice;
+use super::offer;
 use super::peers::{ClientVerifier, MemberIdentities};
 use super::purpose::Purpose;
 use super::refusal;
 use super::renewal::{Audience, ReloadOutcome, Renewal};
 use super::revocable::{CertifiedPeers, Revocable};
 use super::trust::{AllowedHosts, Trust};
+use crate::auth::TlsOffer;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
 use crate::config::settings::{ClientAuth, TlsSide};
@@ -288,6 +289,19 @@ impl ServerTls {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
+        self.accept_client(stream, from, &mut None).await
+    }
+
+    /// Like [`ServerTls::accept`]. Sets `offer` unless the peer has sent none, or has gone away.
+    pub(crate) async fn accept_client<S>(
+        &self,
+        stream: S,
+        from: IpAddr,
+        offer: &mut Option<TlsOffer>,
+    ) -> Result<(TlsStream<Revocable<S>>, Option<X509Identity>), AuthRefusal>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(AuthRefusal::new(
                 Reason::TlsBusy,
@@ -297,8 +311,7 @@ impl ServerTls {
         // Use one configuration for both the handshake and the checks after it, even if a reload happens in
         // between.
         let current = self.current.load_full();
-        let acceptor = TlsAcceptor::from(Arc::clone(&current.config));
-        let handshake = acceptor.accept(Revocable::new(stream));
+        let handshake = offer::handshake(Arc::clone(&current.config), Revocable::new(stream), offer);
         let mut stream = match tokio::time::timeout(self.timeout, handshake).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(e)) => return Err(refusal::from_io_error(&e)),

@@ -46,6 +46,11 @@ const COMMANDS: &[(&str, Shows)] = &[
     ("restore --from @backup --subtree {znode} --to {znode}/copy --dry-run --server {server}", ClientText),
     ("status {config}", Other),
     ("top --server {server}", Other),
+    ("trial begin {config} --baseline @baseline", Other),
+    ("trial counts {config}", Other),
+    ("trial counts {config} --json", Other),
+    ("trial judge {config} --baseline @baseline", Other),
+    ("trial move {config} --baseline @baseline", Other),
     ("txnlog {log}", ClientText),
     ("undelete {znode} --data-dir {data} --server {server}", Other),
 ];

@@ -48,6 +48,7 @@ fn authenticate(server: &mut DigestServer, token: &[u8]) -> Result<SaslLogin, Au
                 id,
                 service: None,
                 expires_at: None,
+                key: None,
             })
         }
         DigestServerStep::Challenge(_) => panic!("a second challenge"),

@@ -146,7 +146,7 @@ impl Draft {
             let paths = stores.flat_map(|store| store.location.iter_mut().chain(&mut store.password_path));
             paths.chain(&mut tls.crl_path)
         });
-        for path in paths.chain(&mut settings.auth.krb5_conf) {
+        for path in paths.chain(&mut settings.auth.krb5_conf).chain(&mut settings.auth.kerberos_keytab) {
             if let Some(new) = self.replacement(path) {
                 new.clone_into(path);
             }

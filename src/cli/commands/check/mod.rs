@@ -49,6 +49,7 @@ use crate::os::disk::RealDisk;
 use crate::server::lifecycle::private_tmp;
 use crate::storage::space::SpaceThresholds;
 use admission::Admission;
+pub(crate) use changes::trial;
 use ensemble::{AgainstArgs, EnsembleComparison};
 use readiness::Readiness;
 use summary::Summary;
@@ -113,6 +114,9 @@ pub(crate) struct CheckArgs {
     /// 0.7.0; exit with status 1 if so
     #[arg(long, conflicts_with_all = ["against", "server", "json", "directories", "rolling_to", "ids_after", "changes_to"])]
     learners: bool,
+    /// With --changes-to, do not list as "not checked" what oxkeeper trial will show after the change
+    #[arg(long, requires = "changes_to", conflicts_with_all = ["against", "server", "directories", "rolling_to", "ids_after", "learners"])]
+    before_trial: bool,
     /// With --changes-to, the server's process id [default: the server that was started with the configuration]
     #[arg(long, value_name = "PID", requires = "changes_to", value_parser = clap::value_parser!(i32).range(0..))]
     pid: Option<i32>,
@@ -127,7 +131,13 @@ pub(crate) fn run(args: &CheckArgs) -> ExitStatus {
         return identities::run(&args.service.request(&args.config), root);
     }
     if let Some(root) = &args.changes_to {
-        return changes::run(&args.service.request(&args.config), root, args.pid, args.json);
+        return changes::run(
+            &args.service.request(&args.config),
+            root,
+            args.pid,
+            args.before_trial,
+            args.json,
+        );
     }
     if args.learners {
         return print_learners(&args.service.assess(&args.config).loaded);

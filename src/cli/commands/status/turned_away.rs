@@ -27,6 +27,16 @@ pub(super) fn warning(cause: Cause, recent: RecentCount) -> String {
             "that its keytab cannot decrypt",
             "its log compares the keys; if new tickets fail too, as oxkeeper doctor client shows, renew the keytab",
         ),
+        Cause::Handshake => (
+            "TLS connection",
+            "whose handshake has failed",
+            "its log gives the reasons; unless they come from a scanner, compare the certificates and the TLS settings",
+        ),
+        Cause::Policy => (
+            "request",
+            "because of a policy or access.anonymous",
+            "oxkeeper acl report lists them; unless that is intended, extend the rule",
+        ),
     };
     format!(
         "in the last {RECENT_MINUTES} minutes, it has refused {} {why}, most recently {} s ago; {remedy}",
@@ -60,6 +70,8 @@ impl LocalRefusals {
                 Cause::ConnectionLimit => "maxClientCnxns",
                 Cause::RequestSize => "jute.maxbuffer",
                 Cause::Keytab => "its keytab",
+                Cause::Handshake => "the TLS handshake",
+                Cause::Policy => "an access rule",
             };
             let lists = [
                 (format!("addresses refused because of {reason}"), &clients.addresses),

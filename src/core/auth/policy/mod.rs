@@ -25,6 +25,7 @@ mod tests;
 
 pub use client::Client;
 pub use grants::Grants;
+pub(crate) use grants::Objection;
 pub use grants::Verdict;
 pub use system_groups::GroupLookup;
 pub use system_groups::lower_case_account;

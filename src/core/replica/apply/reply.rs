@@ -82,7 +82,20 @@ pub(super) fn reply(shared: &Shared, store: &Store, pending: &PendingTxn, applie
     if code == Code::NoAuth {
         shared.note(&Event::Denied { conn: &origin.conn, op: origin.op, path, code });
     }
+    if let Some(code) = failure_of_multi(&pending.record.txn) {
+        shared.note(&Event::MultiFailed { conn: &origin.conn, code });
+    }
     shared.note(&Event::Answered { conn: &origin.conn, op: origin.op, path, code, stages, bytes });
+}
+
+/// Returns the code of the part that has failed. All parts of such a multi are errors, and those before it are `Ok`.
+fn failure_of_multi(txn: &Txn) -> Option<Code> {
+    let Txn::Multi(parts) = txn else { return None };
+    let mut errors = parts.iter().map_while(|part| match part.txn {
+        Txn::Error { err } => Code::from_number(err),
+        _ => None,
+    });
+    errors.find(|code| *code != Code::Ok)
 }
 
 /// Returns the code for the reply header: the code of an error transaction, or else the result of applying

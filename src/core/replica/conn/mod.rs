@@ -37,6 +37,7 @@ mod served;
 pub(crate) mod survey;
 mod verdicts;
 mod withheld;
+mod work;
 
 use crate::auth::policy::Grants;
 use crate::auth::sasl::SaslLogin;
@@ -309,6 +310,7 @@ pub struct Conn {
     audit_position: AtomicU64,
     diagnosis: Diagnosis,
     service: served::Service,
+    work: work::Work,
 }
 
 impl std::fmt::Debug for Conn {
@@ -354,6 +356,7 @@ impl Conn {
             audit_position: AtomicU64::new(0),
             diagnosis: Diagnosis::default(),
             service: served::Service::default(),
+            work: work::Work::default(),
         })
     }
 

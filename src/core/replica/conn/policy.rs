@@ -5,7 +5,7 @@
 
 use super::Conn;
 use super::withheld::{Awaited, EventDecision};
-use crate::auth::policy::{Client, Grants, GroupLookup, Verdict};
+use crate::auth::policy::{Client, Grants, GroupLookup, Objection, Verdict};
 use crate::auth::reason::Reason;
 use crate::auth::rules::{AccessRule, event_bits, rule};
 use crate::auth::sasl::{AuthRefusal, SaslLogin};
@@ -13,6 +13,7 @@ use crate::auth::{AclCaller, AclChecks};
 use crate::error::Code;
 use crate::jute::Reader;
 use crate::proto::{AddWatchMode, MultiCursor, OpCode, Request};
+use crate::replica::observe::Event;
 use crate::replica::refusal::Refusal;
 use crate::replica::shared::Shared;
 use crate::tree::NodeChange;
@@ -107,8 +108,26 @@ impl Conn {
         !shared.config.access.is_active()
             || self.with_grants(shared, |grants| match grants.check(path, perms::READ) {
                 Verdict::Reported(_) if acl_refuses => true,
-                verdict => grants.record(verdict, path, perms::READ, self.peer.ip()),
+                verdict => {
+                    self.report_refusal(shared, verdict, path, perms::READ, || !acl_refuses);
+                    grants.record(verdict, path, perms::READ, self.peer.ip())
+                }
             })
+    }
+
+    /// Reports a refusal by a policy or by `access.anonymous.*`. A denied client is reported when it is disconnected.
+    #[inline]
+    fn report_refusal(
+        &self,
+        shared: &Shared,
+        verdict: Verdict,
+        path: &str,
+        bits: i32,
+        acl_allows: impl FnOnce() -> bool,
+    ) {
+        if verdict.is_refusal() && verdict != Verdict::Refused(Objection::Denied) {
+            shared.note(&Event::RefusedByRule { conn: self, path, bits, is_allowed_by_acl: acl_allows() });
+        }
     }
 
     /// Returns whether the rules leave the client one of the permission `bits`, without recording a violation.
@@ -136,6 +155,7 @@ impl Conn {
             let verdict = grants.check(&event.path, bits);
             // A client that restores its watches before it authenticates is not an anonymous reader.
             if verdict != Verdict::Permitted && (!is_reconnecting || self.login().is_some()) {
+                self.report_refusal(shared, verdict, &event.path, bits, || true);
                 grants.record(verdict, &event.path, bits, self.peer.ip());
             }
             decision_of(grants, verdict, bits, is_reconnecting)
@@ -213,6 +233,9 @@ impl<'a> RequestCheck<'a> {
 
     /// Records a violation, and returns whether the request may proceed.
     fn conclude(&self, verdict: Verdict, op: OpCode, path: &str) -> bool {
+        self.conn.report_refusal(self.shared, verdict, path, rule(op).bits(), || {
+            !self.acl_refuses(rule(op), path)
+        });
         match verdict {
             // The request fails anyway, and its client must not be proposed as an owner.
             Verdict::Reported(_) if self.acl_refuses(rule(op), path) => true,

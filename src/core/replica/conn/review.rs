@@ -58,7 +58,8 @@ impl Conn {
         self.login.password_origin.get_or_init(|| origin);
     }
 
-    pub(super) fn disconnect(&self, shared: &Shared, why: &'static str) {
+    /// Closes the connection. The session stays.
+    pub fn disconnect(&self, shared: &Shared, why: &'static str) {
         shared.note(&Event::Dropped { conn: self, why });
         self.close_after_flush();
         self.wake();

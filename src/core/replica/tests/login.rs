@@ -23,7 +23,8 @@ fn token(w: &mut ReplicaHarness, conn: &Arc<Conn>, xid: i32, token: Option<&[u8]
 
 pub(super) fn done(principal: &str) -> SaslStep {
     let (principal, id) = (principal.to_owned(), principal.to_owned());
-    let login = SaslLogin { mechanism: Mechanism::Gssapi, principal, id, service: None, expires_at: None };
+    let login =
+        SaslLogin { mechanism: Mechanism::Gssapi, principal, id, service: None, expires_at: None, key: None };
     SaslStep::Done { last: None, login }
 }
 

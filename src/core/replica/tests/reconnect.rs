@@ -39,6 +39,7 @@ fn log_in(w: &mut ReplicaHarness, conn: &Arc<Conn>, principal: &str) {
         id: name,
         service: None,
         expires_at: None,
+        key: None,
     };
     sasl_step(w, conn, SaslStep::Done { last: None, login });
 }

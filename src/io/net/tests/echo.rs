@@ -2,6 +2,7 @@
 
 use super::super::*;
 use crate::auth::sasl::AuthRefusal;
+use crate::auth::{TlsOffer, TlsPeer};
 use crate::limits::OUTGOING_CHUNK_BYTES;
 use crate::proto::ConnectRequest;
 use crate::tls::X509Identity;
@@ -70,8 +71,8 @@ impl Service for Echo {
         *client.waker.lock() = Some(Arc::clone(waker));
         Arc::new(client)
     }
-    fn tls_established(&self, _: &Arc<EchoClient>, _: Option<&X509Identity>) {}
-    fn tls_refused(&self, _: ClientEndpoint, _: &AuthRefusal) {}
+    fn tls_established(&self, _: &Arc<EchoClient>, _: Option<&X509Identity>, _: TlsPeer) {}
+    fn tls_refused(&self, _: ClientEndpoint, _: &AuthRefusal, _: Option<&TlsOffer>) {}
     fn first_bytes(&self, bytes: [u8; 4]) -> FirstBytes {
         match &bytes {
             b"ruok" => FirstBytes::Word(0),

@@ -13,6 +13,7 @@ use std::mem::{Discriminant, discriminant};
 use parking_lot::Mutex;
 use tracing::{info, warn};
 
+use crate::control::activity::{Need, RefusalKind};
 use crate::control::member_report::truncate_name;
 use crate::control::turned_away::Cause;
 use crate::limits::REPEATED_LOG_LINES;
@@ -20,6 +21,7 @@ use crate::metrics::Metrics;
 use crate::net::{CloseReason, Severity};
 use crate::os::clock;
 use crate::replica::{Conn, describe_request};
+use crate::server::telemetry::activity;
 use crate::server::telemetry::ended_sessions::identity_of;
 use crate::types::{Frequency, IntervalLimiter};
 
@@ -48,6 +50,7 @@ impl CloseLog {
         if severity != Severity::Background {
             conn.set_close_cause(why);
         }
+        record_refusal(metrics, conn, why);
         let mut request = None;
         if let CloseReason::RequestTooLarge(oversized) = why {
             metrics.turned_away.record(Cause::RequestSize, conn.peer.ip(), identity_of(conn), now);
@@ -75,6 +78,21 @@ impl CloseLog {
         }
         if severity == Severity::Warning { line!(warn) } else { line!(info) }
     }
+}
+
+fn record_refusal(metrics: &Metrics, conn: &Conn, why: &CloseReason) {
+    let (kind, need) = match why {
+        CloseReason::RequestTooLarge(oversized) => {
+            (RefusalKind::RequestSize, Some(Need::RequestBytes(oversized.length.unsigned_abs() as usize)))
+        }
+        CloseReason::LargeRequests { .. }
+        | CloseReason::Throttled { .. }
+        | CloseReason::SessionLimit(_)
+        | CloseReason::RestoredWatches(_)
+        | CloseReason::AuditFlood => (RefusalKind::RateLimit, None),
+        _ => return,
+    };
+    activity::record_refusal(metrics, conn, kind, why, need);
 }
 
 #[cfg(test)]

@@ -10,10 +10,14 @@ use tracing::warn;
 
 use crate::auth::reason::Reason;
 use crate::auth::sasl::AuthRefusal;
-use crate::auth::x509_identities;
+use crate::auth::{TlsOffer, x509_identities};
+use crate::control::activity::{ClientKey, RefusalKind};
+use crate::control::turned_away::Cause;
 use crate::metrics::Metrics;
 use crate::net::ClientEndpoint;
+use crate::os::clock;
 use crate::replica::Conn;
+use crate::server::telemetry::activity;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::tls::clients::SecureClients;
 use crate::tls::X509Identity;
@@ -64,5 +68,22 @@ pub(crate) fn refused(
         let remedy = reason.remedy();
         let detail = escape(detail).into_owned();
         warn!(%peer, %reason, who, detail, "TLS client refused: {cause}; {remedy}");
+    }
+}
+
+/// Counts a handshake that has failed after the client's offer. A probe of the port does not get that far.
+pub(crate) fn record_failure(
+    metrics: &Metrics,
+    peer: ClientEndpoint,
+    refusal: &AuthRefusal,
+    offer: &TlsOffer,
+) {
+    let kind = activity::kind_of(refusal.reason);
+    let client = ClientKey::anonymous(peer.ip, Some(offer.fingerprint));
+    activity::record_refusal_of(metrics, client, kind, activity::describe(refusal));
+    // Oxkeeper's own commands first try the name localhost, and reject a certificate that lacks it.
+    let is_own_attempt = peer.ip.is_loopback() && refusal.reason == Reason::TlsHandshake;
+    if kind == RefusalKind::Handshake && !is_own_attempt {
+        metrics.turned_away.record(Cause::Handshake, peer.ip, None, clock::mono());
     }
 }

@@ -26,7 +26,9 @@ use super::handshakes;
 use crate::admin::{Word, WordResponse};
 use crate::auth::enforce::Enforcement;
 use crate::auth::sasl::AuthRefusal;
+use crate::auth::{TlsOffer, TlsPeer};
 use crate::config::Settings;
+use crate::control::activity::{ClientKey, RefusalKind};
 use crate::control::turned_away::Cause;
 use crate::error::Code;
 use crate::limits::CLOSED_APART_MS;
@@ -50,12 +52,14 @@ use crate::server::fair_share::executor::OverLimitExecutor;
 use crate::server::runtime::CoreMessage;
 use crate::server::runtime::listeners::{self, ClientListeners};
 use crate::server::runtime::state::ServerState;
+use crate::server::telemetry::activity;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::source::WordSource;
 use crate::server::telemetry::traffic;
 use crate::server::tls::keys::TlsKeys;
 use crate::tls::X509Identity;
+use crate::tls::offer::SharedPeers;
 use crate::types::{ConnId, Now};
 
 /// Interval at which the server checks for sessions that have not authenticated in time, in milliseconds.
@@ -108,6 +112,7 @@ pub(crate) struct ClientService {
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     logins: Option<Arc<SaslAuthenticator>>,
     close_log: Arc<CloseLog>,
+    tls_peers: SharedPeers,
 }
 
 impl ClientService {
@@ -136,6 +141,7 @@ impl ClientService {
             unauthenticated,
             logins: None,
             close_log: Arc::default(),
+            tls_peers: SharedPeers::default(),
         }
     }
 
@@ -382,11 +388,15 @@ impl Service for ClientService {
         conn
     }
 
-    fn tls_established(&self, conn: &Arc<Conn>, identity: Option<&X509Identity>) {
+    fn tls_established(&self, conn: &Arc<Conn>, identity: Option<&X509Identity>, peer: TlsPeer) {
+        conn.set_tls_peer(self.tls_peers.share(peer));
         handshakes::secured(self.keys.clients(), self.audit.as_ref(), conn, identity);
     }
 
-    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal) {
+    fn tls_refused(&self, peer: ClientEndpoint, refusal: &AuthRefusal, offer: Option<&TlsOffer>) {
+        if let Some(offer) = offer {
+            handshakes::record_failure(&self.metrics, peer, refusal, offer);
+        }
         handshakes::refused(self.keys.clients(), &self.metrics, self.audit.as_ref(), peer, refusal);
     }
 
@@ -567,6 +577,8 @@ impl Service for ClientService {
     }
 
     fn refused(&self, peer: ClientEndpoint, limit: ConnectionLimitReached) {
+        let client = ClientKey::anonymous(peer.ip, None);
+        activity::record_refusal_of(&self.metrics, client, RefusalKind::ConnectionLimit, limit);
         if let ConnectionLimitReached::PerAddress(_) = limit {
             self.metrics.turned_away.record(Cause::ConnectionLimit, peer.ip, None, clock::mono());
         }
@@ -574,6 +586,7 @@ impl Service for ClientService {
 
     fn closed(&self, conn: &Arc<Conn>, why: &CloseReason) {
         self.close_log.report(&self.metrics, conn, why);
+        activity::record_close(&self.metrics, conn);
         self.drop_queue(conn);
         if let Some(audit) = &self.audit_backpressure {
             audit.connection_closed(conn);

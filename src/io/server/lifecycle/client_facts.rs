@@ -7,13 +7,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::auth::sasl::Mechanism;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
 use crate::control::client_facts::{
-    ClientFacts, ClientLogin, ConnectedClient, FactsQuery, SETTLED_MS, SessionGroup, ZnodeSize,
+    ClientFacts, ConnectedClient, ENTRY_BYTES, FactsQuery, Handshake, SessionGroup, SubtreeSize, Ticket,
+    ZnodeSize,
 };
 use crate::limits::WATCHES_LISTED_AT_ONCE;
+use crate::metrics::activity::Tenure;
 use crate::os::clock;
 use crate::replica::{Conn, ConnPhase, Shared};
+use crate::server::telemetry::activity::{connected_client, tenure_of};
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::tree::{LargestDataScan, NodeId};
 use crate::types::SessionId;
@@ -21,33 +26,26 @@ use crate::types::path::split;
 
 /// Bounds the memory of one reply. This is enough for 100,000 sessions that all differ.
 const MAX_LISTED_BYTES: usize = 48 << 20;
-/// What a group or an ephemeral znode takes besides its names.
-const ENTRY_BYTES: usize = 256;
 
-impl ConnectedClient {
-    /// Returns `None` unless the connection has a session, and has been open for [`SETTLED_MS`].
-    fn of(conn: &Conn, wall_ms: i64) -> Option<ConnectedClient> {
-        if conn.phase() != ConnPhase::Established || wall_ms - conn.established_ms < SETTLED_MS {
-            return None;
-        }
-        Some(ConnectedClient {
-            address: conn.peer.ip(),
-            on_secure_port: conn.secure,
-            uses_tls: conn.encrypted(),
-            timeout_ms: conn.session()?.timeout_ms(),
-            login: conn.login().map(|login| ClientLogin {
-                is_kerberos: login.mechanism == Mechanism::Gssapi,
-                principal: login.principal.clone(),
-                id: login.id.clone(),
-            }),
-            identities: conn.identities().iter().map(|id| (id.scheme.clone(), id.id.clone())).collect(),
+/// Returns `None` unless the connection has a session that has settled.
+fn describe(conn: &Conn, query: &FactsQuery, wall_ms: i64) -> Option<ConnectedClient> {
+    if conn.phase() != ConnPhase::Established || tenure_of(conn, wall_ms) != Tenure::Settled {
+        return None;
+    }
+    let handshake = conn.tls_peer().filter(|_| query.handshakes).map(|peer| Handshake {
+        suites: peer.offer.suites.clone(),
+        chain: peer.chain.iter().map(|der| STANDARD.encode(der)).collect(),
+    });
+    let ticket = conn.login().filter(|_| query.tickets).and_then(|login| {
+        let key = login.key.clone()?;
+        Some(Ticket {
+            service: key.principal,
+            kvno: key.kvno,
+            enctype: key.enctype,
+            expires_at: login.expires_at?,
         })
-    }
-
-    fn bytes(&self) -> usize {
-        let of_login = self.login.as_ref().map_or(0, |login| login.principal.len() + login.id.len());
-        ENTRY_BYTES + of_login + self.identities.iter().map(|(_, id)| id.len()).sum::<usize>()
-    }
+    });
+    Some(ConnectedClient { handshake, ticket, ..connected_client(conn)? })
 }
 
 pub(crate) fn collect(monitor: &ServerMonitor, query: &FactsQuery) -> ClientFacts {
@@ -59,10 +57,18 @@ pub(crate) fn collect(monitor: &ServerMonitor, query: &FactsQuery) -> ClientFact
     let mut listing = SessionListing::new(query.ephemerals_by.as_ref());
     if query.sessions {
         let now = clock::wall_ms();
-        shared.connections().iter().for_each(|conn| listing.add(shared, conn, now));
+        shared.connections().iter().for_each(|conn| listing.add(shared, conn, query, now));
     }
     let largest_znode = query.largest_znode.then(|| largest_znode(shared)).flatten();
+    let size_of = |root: &String| {
+        let usage = shared.store().tree.usage(root)?;
+        Some(SubtreeSize { root: root.clone(), znodes: usage.znodes, bytes: usage.bytes })
+    };
+    let subtrees = query.subtrees.iter().filter_map(size_of).collect();
+    let ephemerals = shared.store().tree.ephemerals_count();
     ClientFacts {
+        subtrees,
+        ephemerals,
         is_serving: state.serving().is_some(),
         is_truncated: listing.bytes > MAX_LISTED_BYTES,
         sessions: listing.finish(),
@@ -95,8 +101,8 @@ impl<'a> SessionListing<'a> {
         SessionListing { roots, groups: BTreeMap::new(), bytes: 0 }
     }
 
-    fn add(&mut self, shared: &Shared, conn: &Conn, wall_ms: i64) {
-        let client = ConnectedClient::of(conn, wall_ms).filter(|_| self.bytes <= MAX_LISTED_BYTES);
+    fn add(&mut self, shared: &Shared, conn: &Conn, query: &FactsQuery, wall_ms: i64) {
+        let client = (self.bytes <= MAX_LISTED_BYTES).then(|| describe(conn, query, wall_ms)).flatten();
         let Some(client) = client else { return };
         let group = self.groups.entry(client).or_insert_with_key(|client| {
             self.bytes += client.bytes();

@@ -8,6 +8,7 @@ pub mod data_modes;
 mod drain;
 mod jaas_file;
 pub(crate) mod memory;
+mod moves;
 pub mod ports;
 pub mod preflight;
 pub mod private_tmp;

@@ -116,6 +116,7 @@ impl Reloader {
         let fresh = read();
         let pending = self.apply_config(&fresh, mode, &mut verdict);
         self.reload_credentials(&mut verdict);
+        self.monitor.metrics().activity.set_configured(clock::wall_ms());
         self.check_krb5_conf(&mut verdict);
         kerberos::retry_logins();
         self.monitor.check_again();

@@ -7,11 +7,15 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{mpsc, oneshot};
 use tracing::info;
 
-use crate::control::client_facts::{ClientFacts, FactsQuery};
+use super::{client_facts, moves};
+use crate::control::client_facts::FactsQuery;
 use crate::control::reload_socket::{
-    FACTS_REQUEST, REQUEST_BYTES, RETIREMENT_REQUEST, ReloadMode, ReloadVerdict, address,
+    FACTS_REQUEST, REQUEST_BYTES, RETIREMENT_REQUEST, ReloadMode, ReloadVerdict, TRIAL_REQUEST, TrialQuery,
+    address,
 };
 use crate::control::session_secret::RetirementVerdict;
+use crate::server::telemetry::activity;
+use crate::server::telemetry::monitor::ServerMonitor;
 
 /// A query lists the paths of two configurations.
 const MAX_QUERY_BYTES: u64 = 16 << 20;
@@ -25,18 +29,32 @@ pub(crate) struct ReloadRequest {
     pub reply: oneshot::Sender<ReloadVerdict>,
 }
 
-/// A request for facts about the clients.
+enum ClientQuery {
+    Facts(FactsQuery),
+    Trial(TrialQuery),
+}
+
+/// A request that concerns the clients.
 pub(crate) struct FactsRequest {
-    query: FactsQuery,
+    query: ClientQuery,
     reply: oneshot::Sender<Vec<u8>>,
 }
 
 impl FactsRequest {
     /// Encodes the reply on the caller's thread, because a long one would delay the clients of a connection thread.
-    pub(crate) fn answer(self, collect: impl FnOnce(&FactsQuery) -> ClientFacts) {
-        let encoded = serde_json::to_vec(&collect(&self.query)).expect("the facts have no map");
+    pub(crate) fn answer(self, monitor: &ServerMonitor) {
+        let encoded = match &self.query {
+            ClientQuery::Facts(query) => serde_json::to_vec(&client_facts::collect(monitor, query)),
+            ClientQuery::Trial(TrialQuery::Activity) => {
+                let shared = monitor.state().shared().map(|shared| &**shared);
+                serde_json::to_vec(&activity::report(monitor.metrics(), shared))
+            }
+            ClientQuery::Trial(TrialQuery::Move(order)) => {
+                serde_json::to_vec(&moves::move_clients(monitor, order))
+            }
+        };
         // The command may have given up waiting.
-        let _ = self.reply.send(encoded);
+        let _ = self.reply.send(encoded.expect("all maps have strings as keys"));
     }
 }
 
@@ -79,10 +97,13 @@ async fn accept(listener: UnixListener, requests: mpsc::Sender<SocketRequest>) {
 async fn answer(mut stream: UnixStream, requests: mpsc::Sender<SocketRequest>) -> Option<()> {
     let mut request = [0; REQUEST_BYTES];
     stream.read_exact(&mut request).await.ok()?;
-    if request == FACTS_REQUEST {
+    if request == FACTS_REQUEST || request == TRIAL_REQUEST {
         let mut query = Vec::new();
         (&mut stream).take(MAX_QUERY_BYTES).read_to_end(&mut query).await.ok()?;
-        let query = serde_json::from_slice(&query).ok()?;
+        let query = match request {
+            FACTS_REQUEST => ClientQuery::Facts(serde_json::from_slice(&query).ok()?),
+            _ => ClientQuery::Trial(serde_json::from_slice(&query).ok()?),
+        };
         let (reply, facts) = oneshot::channel();
         requests.send(SocketRequest::Facts(FactsRequest { query, reply })).await.ok()?;
         return stream.write_all(&facts.await.ok()?).await.ok();

@@ -186,12 +186,15 @@ pub(crate) fn identity_of(conn: &Conn) -> Option<String> {
 }
 
 fn first_name(identities: &[Id]) -> Option<String> {
-    let named = identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super"))?;
-    if named.scheme == "digest" && may_reveal_password(&named.id) {
-        return Some("digest:***".to_owned());
+    identities.iter().find(|id| !matches!(id.scheme.as_str(), "ip" | "super")).map(name_of)
+}
+
+pub(super) fn name_of(id: &Id) -> String {
+    if id.scheme == "digest" && may_reveal_password(&id.id) {
+        return "digest:***".to_owned();
     }
     // `Display` omits the password hash of a digest identity.
-    Some(truncate_name(&named.to_string()))
+    truncate_name(&id.to_string())
 }
 
 fn log(ended: &EndedSession, refusal: Option<&str>, denied_timeout_ms: Option<u32>) {

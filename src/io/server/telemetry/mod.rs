@@ -10,6 +10,7 @@
 //! | [`source`], [`status`], [`sessions`] | data for four-letter words, admin commands and `doctor sessions` |
 //! | [`problems`] | detects the problems that the server reports about itself |
 //! | [`protections`] | the state of the session secret, and the learners that are not members |
+//! | [`activity`] | the work and the refusals of each client, for the trial of a change |
 //! | [`refusal_summary`] | names the clients that were recently turned away |
 //! | [`client_notices`] | logs shortened timeouts, and replies that are too large for their clients |
 //! | [`directories`] | metrics that depend on files: the last backup, and damaged files |
@@ -18,6 +19,7 @@
 //! | [`history`] | searches the log and the session journal |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
+pub(crate) mod activity;
 pub(crate) mod audit;
 mod client_notices;
 pub(crate) mod directories;

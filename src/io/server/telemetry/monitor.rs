@@ -12,6 +12,7 @@ use crate::admin::{FourLetterWords, Whitelist};
 use crate::config::Settings;
 use crate::control::problem::{Problem, Urgency};
 use crate::metrics::Metrics;
+use crate::os::clock;
 use crate::server::admission::AdmissionControl;
 use crate::server::runtime::state::ServerState;
 use crate::server::tls::keys::TlsKeys;
@@ -55,6 +56,7 @@ impl ServerMonitor {
         metrics: Arc<Metrics>,
     ) -> ServerMonitor {
         let words = FourLetterWords::new(whitelist(settings));
+        metrics.activity.set_configured(clock::wall_ms());
         ServerMonitor {
             state,
             admission,

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use tracing::{debug, error, info, warn};
 
+use super::activity;
 use super::audit::Auditor;
 use super::client_notices::ClientNotices;
 use super::ended_sessions::{EndedSessions, identity_of};
@@ -23,6 +24,7 @@ use crate::auth::Providers;
 use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism};
 use crate::config::Settings;
+use crate::control::activity::RefusalKind;
 use crate::control::turned_away::Cause;
 use crate::error::Code;
 use crate::history::session::LinkState;
@@ -36,7 +38,7 @@ use crate::server::auth::refusal_log::RefusalLog;
 use crate::server::runtime::dispose::dispose;
 use crate::tree::QuotaExceeded;
 use crate::types::audit_event::Decision;
-use crate::types::{Frequency, IntervalLimiter, SessionId, Zxid};
+use crate::types::{Frequency, Instant, IntervalLimiter, SessionId, Zxid};
 
 /// Minimum interval between two log lines about output that is withheld because a lease has run out, in
 /// milliseconds.
@@ -103,6 +105,33 @@ impl Observer {
         }
     }
 
+    /// Counts a reply as work or as a refusal. `NoAuth` is counted by the event that gives its cause.
+    #[inline]
+    fn count_work(&self, conn: &Conn, op: OpCode, code: Code, now: Instant) {
+        let kind = match code {
+            Code::NoAuth => return,
+            // With `compatibleErrorCodes`, a read beyond a limit on watches gets this code too.
+            Code::QuotaExceeded if op.is_ordered() => RefusalKind::Quota,
+            Code::QuotaExceeded | Code::ThrottledOp => RefusalKind::RateLimit,
+            Code::EphemeralOnLocalSession => RefusalKind::Ephemeral,
+            _ if matches!(op, OpCode::Ping | OpCode::CreateSession | OpCode::CloseSession) => return,
+            _ => return conn.count_served(now),
+        };
+        self.refused_request(conn, kind, op, "");
+    }
+
+    #[cold]
+    fn refused_request(&self, conn: &Conn, kind: RefusalKind, op: OpCode, path: &str) {
+        let separator = if path.is_empty() { "" } else { " " };
+        activity::record_refusal(
+            &self.metrics,
+            conn,
+            kind,
+            format_args!("{}{separator}{path}", op.name()),
+            None,
+        );
+    }
+
     fn output_held(&self, unconfirmed_for: Duration) {
         self.metrics.own.output_held.inc();
         if self.held_lines.allow(Frequency::once_every_ms(OUTPUT_HELD_LOGGED_MS), clock::mono()) {
@@ -153,6 +182,7 @@ impl Observer {
     fn refused(&self, conn: &Conn, scheme: &str, who: Option<&str>, refusal: &AuthRefusal) {
         let reason = refusal.reason;
         self.metrics.logins.refused(reason.code());
+        activity::record_failed_login(&self.metrics, conn, refusal);
         let now = clock::mono();
         if matches!(
             reason,
@@ -295,6 +325,7 @@ impl Observe for Observer {
                 self.request_metrics.count_operation(op);
                 self.metrics.decisions.count(operation_of(op), code);
                 self.notices.answered(conn, op, path, bytes);
+                self.count_work(conn, op, code, stages.replied);
                 if code == Code::Ok {
                     self.request_metrics.read_by_namespace(op, path, bytes);
                 }
@@ -321,7 +352,23 @@ impl Observe for Observer {
             }
             Event::Denied { conn, op, path, code } => {
                 debug!(session = %conn.session_id(), ?op, path, ?code, "denied");
+                if code == Code::NoAuth {
+                    self.refused_request(conn, RefusalKind::Acl, op, path);
+                }
             }
+            Event::RefusedByRule { conn, path, bits, is_allowed_by_acl: true } => {
+                activity::record_policy_refusal(&self.metrics, conn, path, bits);
+            }
+            Event::RefusedByRule { conn, path, is_allowed_by_acl: false, .. } => {
+                activity::record_refusal(&self.metrics, conn, RefusalKind::Acl, path, None);
+            }
+            Event::MultiFailed { conn, code: Code::NoAuth } => {
+                self.refused_request(conn, RefusalKind::Acl, OpCode::Multi, "");
+            }
+            Event::MultiFailed { conn, code: Code::QuotaExceeded } => {
+                self.refused_request(conn, RefusalKind::Quota, OpCode::Multi, "");
+            }
+            Event::MultiFailed { .. } => {}
             Event::Authenticated { conn, scheme, principal, refused } => {
                 if scheme == "ensemble" {
                     self.count_ensemble_auth(refused.is_none());

@@ -64,6 +64,13 @@ impl JudgedGroup {
     pub(super) fn denied_by(&self) -> Option<&str> {
         self.after.grants.denied_by()
     }
+
+    /// Returns whether only the second of the two configurations leaves the client one of these permissions.
+    pub(super) fn gains(&self, path: &str, bits: i32) -> bool {
+        let permits =
+            |standing: &Standing| standing.is_served && !standing.grants.check(path, bits).is_refusal();
+        !permits(&self.before) && permits(&self.after)
+    }
 }
 
 impl<'a> Rules<'a> {
@@ -84,8 +91,14 @@ impl<'a> Rules<'a> {
         };
         let mechanism = if present.is_kerberos { Mechanism::Gssapi } else { Mechanism::DigestMd5 };
         let principal = present.principal.clone();
-        let mut login =
-            SaslLogin { mechanism, principal, id: present.id.clone(), service: None, expires_at: None };
+        let mut login = SaslLogin {
+            mechanism,
+            principal,
+            id: present.id.clone(),
+            service: None,
+            expires_at: None,
+            key: None,
+        };
         let from_login = installed.providers.login_identities(&login);
         identities.retain(|id| !from_login.contains(id));
         // The files predict the new id only if they also explain the present one.
@@ -217,7 +230,7 @@ fn unchecked_requests(old: &Settings, new: &Settings, keys: &[String]) -> Option
     let differs = |key: &&String| !key.starts_with("access.deny.") && before.get(*key) != after.get(*key);
     let keys: Vec<String> = keys.iter().filter(differs).cloned().collect();
     let subject = "requests other than those for the present ephemeral znodes (mode=report tries a rule out)";
-    (!keys.is_empty()).then(|| PlanFinding::unchecked(keys, subject))
+    (!keys.is_empty()).then(|| PlanFinding::left_to_trial(keys, subject))
 }
 
 /// Lists the sessions to which a new or changed limit applies.

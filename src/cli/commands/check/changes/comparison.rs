@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 
 use super::access::{self, JudgedGroup, RulesError};
+use super::credentials;
+use super::denials;
 use super::finding::{FindingKind, PlanFinding};
 use super::sessions::{by_client, describe, describe_each, grouped_by, name_of, total};
 use crate::auth::enforce::Enforcement;
@@ -11,8 +13,11 @@ use crate::config::fair_share::{Limit, LimitSubject};
 use crate::config::finding::clip;
 use crate::config::keys;
 use crate::config::settings::FOUR_LETTER_WORDS;
-use crate::control::client_facts::{ClientFacts, ConnectedClient, FactsQuery, SessionGroup, ZnodeSize};
+use crate::control::client_facts::{
+    ClientFacts, ConnectedClient, FactsQuery, SessionGroup, SubtreeSize, ZnodeSize,
+};
 use crate::control::reload_socket::FactsError;
+use crate::types::text::counted;
 
 /// A shorter session does not outlast an election or an ordinary pause of its JVM.
 const SHORTEST_SAFE_TIMEOUT_MS: u32 = 4000;
@@ -29,6 +34,11 @@ pub(super) enum Comparison {
     Ports,
     Rules,
     Limits,
+    Sizes,
+    Handshakes,
+    Tickets,
+    Digests,
+    LocalSessions,
 }
 
 /// Why nothing can be compared.
@@ -48,6 +58,8 @@ pub(super) struct Scene<'a> {
     new: &'a Settings,
     groups: Vec<JudgedGroup>,
     largest_znode: Option<ZnodeSize>,
+    subtrees: Vec<SubtreeSize>,
+    ephemerals: usize,
     pub is_truncated: bool,
 }
 
@@ -57,7 +69,15 @@ impl<'a> Scene<'a> {
             return Err(SceneError::NotServing);
         }
         let groups = access::evaluate(old, new, facts.sessions)?;
-        Ok(Scene { old, new, groups, largest_znode: facts.largest_znode, is_truncated: facts.is_truncated })
+        Ok(Scene {
+            old,
+            new,
+            groups,
+            largest_znode: facts.largest_znode,
+            subtrees: facts.subtrees,
+            ephemerals: facts.ephemerals,
+            is_truncated: facts.is_truncated,
+        })
     }
 
     /// Returns the sessions that the new files do not deny.
@@ -74,6 +94,9 @@ pub(super) fn query(needed: &[Comparison], old: &Settings, new: &Settings) -> Fa
         sessions: needed != [Comparison::RequestSize],
         ephemerals_by: needed.contains(&Comparison::Rules).then(roots),
         largest_znode: needed.contains(&Comparison::RequestSize),
+        handshakes: needed.contains(&Comparison::Handshakes),
+        tickets: needed.contains(&Comparison::Tickets),
+        subtrees: stricter_sizes(old, new).map(|size| size.root.to_owned()).collect(),
     }
 }
 
@@ -83,7 +106,7 @@ fn is_lower(old: Option<u32>, new: Option<u32>) -> bool {
 }
 
 impl Comparison {
-    pub(super) const ALL: [Comparison; 7] = [
+    pub(super) const ALL: [Comparison; 12] = [
         Comparison::ConnectionsPerAddress,
         Comparison::Connections,
         Comparison::RequestSize,
@@ -91,6 +114,11 @@ impl Comparison {
         Comparison::Ports,
         Comparison::Rules,
         Comparison::Limits,
+        Comparison::Sizes,
+        Comparison::Handshakes,
+        Comparison::Tickets,
+        Comparison::Digests,
+        Comparison::LocalSessions,
     ];
 
     /// Returns whether the new settings are stricter in a way that this comparison judges.
@@ -110,12 +138,18 @@ impl Comparison {
                     || Enforcement::of(&old.auth).schemes != Enforcement::of(&new.auth).schemes
             }
             Comparison::Limits => new.fair_share.iter().any(|limit| !old.fair_share.contains(limit)),
+            Comparison::Sizes => stricter_sizes(old, new).next().is_some(),
+            Comparison::Handshakes => credentials::changes_tls(old, new),
+            Comparison::Tickets => credentials::lost_keys(old, new).is_some_and(|lost| !lost.is_empty()),
+            Comparison::Digests => credentials::changes_digests(old, new),
+            Comparison::LocalSessions => refuses_ephemerals(new) && !refuses_ephemerals(old),
         }
     }
 
     /// `keys` are the changed keys that this comparison covers.
     pub(super) fn judge(self, scene: &Scene<'_>, keys: &[String]) -> Vec<PlanFinding> {
         let client = &scene.new.client;
+        let sessions = || scene.sessions().collect::<Vec<_>>();
         match self {
             Comparison::ConnectionsPerAddress => {
                 let lists = grouped_by(scene.sessions(), |client| (client.on_secure_port, client.address));
@@ -130,7 +164,19 @@ impl Comparison {
             Comparison::Ports => {
                 [false, true].into_iter().flat_map(|secure| judge_port(scene, secure, keys)).collect()
             }
-            Comparison::Rules => access::judge_rules(scene.old, scene.new, &scene.groups, keys),
+            Comparison::Rules => {
+                let all: Vec<_> = scene.groups.iter().map(|judged| &judged.group).collect();
+                let mut findings = access::judge_rules(scene.old, scene.new, &scene.groups, keys);
+                findings.extend(denials::judge_networks(scene.old, scene.new, &all));
+                findings
+            }
+            Comparison::Sizes => {
+                stricter_sizes(scene.old, scene.new).filter_map(|size| size.judge(scene)).collect()
+            }
+            Comparison::Handshakes => credentials::judge_handshakes(scene.old, scene.new, &sessions(), keys),
+            Comparison::Tickets => credentials::judge_tickets(scene.old, scene.new, &sessions()),
+            Comparison::Digests => credentials::judge_digests(scene.new, &sessions(), keys),
+            Comparison::LocalSessions => Vec::from_iter(judge_local_sessions(scene, keys)),
             Comparison::Limits => {
                 let mut findings = access::judge_limits(&scene.groups, keys);
                 findings.extend(limits_on_subtrees(scene));
@@ -173,7 +219,7 @@ fn judge_request_size(scene: &Scene<'_>, keys: &[String]) -> PlanFinding {
     let limit = scene.new.limits.jute_maxbuffer;
     let request_bytes = |znode: &ZnodeSize| znode.data_bytes + znode.path.len() + SET_DATA_OVERHEAD;
     let Some(znode) = scene.largest_znode.as_ref().filter(|znode| request_bytes(znode) > limit) else {
-        return PlanFinding::unchecked(
+        return PlanFinding::left_to_trial(
             keys.to_vec(),
             "requests that are larger than any znode, such as multis",
         );
@@ -276,6 +322,73 @@ fn judge_port(scene: &Scene<'_>, is_secure: bool, keys: &[String]) -> Vec<PlanFi
         PlanFinding::unchecked(keys.to_vec(), subject)
     }));
     findings
+}
+
+fn refuses_ephemerals(settings: &Settings) -> bool {
+    let session = &settings.session;
+    settings.quorum.is_distributed()
+        && session.local_sessions_enabled
+        && !session.local_sessions_upgrading_enabled
+}
+
+fn judge_local_sessions(scene: &Scene<'_>, keys: &[String]) -> Option<PlanFinding> {
+    let text = format!(
+        "with {}=true, no new session could take a lock, and the tree has {}; also set {}=true",
+        keys::LOCAL_SESSIONS_ENABLED,
+        counted(scene.ephemerals, "ephemeral znode"),
+        keys::LOCAL_SESSIONS_UPGRADING_ENABLED
+    );
+    (scene.ephemerals > 0).then(|| PlanFinding::new(FindingKind::Refusal, keys.to_vec(), text))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Measure {
+    Znodes,
+    Bytes,
+}
+
+/// One key that limits the size of a subtree.
+struct SizeLimit<'a> {
+    name: &'a str,
+    root: &'a str,
+    measure: Measure,
+    most: u64,
+}
+
+fn size_limits(settings: &Settings) -> impl Iterator<Item = SizeLimit<'_>> {
+    settings.fair_share.iter().flat_map(|Limit { name, subject, allowances }| {
+        [(Measure::Znodes, allowances.znodes), (Measure::Bytes, allowances.stored)].into_iter().filter_map(
+            move |(measure, most)| match subject {
+                LimitSubject::Path(root) => Some(SizeLimit { name, root, measure, most: most? }),
+                _ => None,
+            },
+        )
+    })
+}
+
+fn stricter_sizes<'a>(old: &'a Settings, new: &'a Settings) -> impl Iterator<Item = SizeLimit<'a>> {
+    size_limits(new).filter(|new| {
+        !size_limits(old)
+            .any(|old| (old.root, old.measure) == (new.root, new.measure) && old.most <= new.most)
+    })
+}
+
+impl SizeLimit<'_> {
+    fn judge(&self, scene: &Scene<'_>) -> Option<PlanFinding> {
+        let size = scene.subtrees.iter().find(|size| size.root == self.root)?;
+        let (what, used, unit) = match self.measure {
+            Measure::Znodes => ("znodes", size.znodes, "znode"),
+            Measure::Bytes => ("stored", size.bytes, "byte"),
+        };
+        let key = format!("limit.{}.{what}", self.name);
+        let text = format!(
+            "{key}={} is below the present {} of {}, so every write that adds to it would fail",
+            self.most,
+            counted(used, unit),
+            clip(self.root)
+        );
+        (used > self.most).then(|| PlanFinding::new(FindingKind::Refusal, vec![key], text))
+    }
 }
 
 /// A limit on a subtree applies to every client, so there are no sessions to single out.

@@ -3,21 +3,17 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::credentials::{keytab_in_use, serves_tls};
 use super::diff::Change;
 use super::finding::{FindingKind, PlanFinding};
 use crate::commands::check::draft::{Draft, DraftError};
 use crate::config::Settings;
 use crate::config::keys::CLIENT_TLS;
-use crate::kerberos::keytab_of;
 use crate::tls::material::{self, Material};
 use crate::types::text_file::TextFile;
 
-pub(super) fn serves_tls(settings: &Settings) -> bool {
-    settings.client.secure_client_port.is_some() || settings.client.port_unification
-}
-
-/// Reports the files whose new contents can turn a client away, although no setting changes.
-pub(super) fn unchecked(old: &Settings, new: &Settings, draft: &Draft) -> Vec<PlanFinding> {
+/// Reports the files whose new contents can make a handshake or an authentication fail, although no setting changes.
+pub(super) fn shown_by_trial(old: &Settings, new: &Settings, draft: &Draft) -> Vec<PlanFinding> {
     let mut subjects = BTreeSet::new();
     if serves_tls(old) && serves_tls(new) {
         let changed = material::files(&old.tls.client).into_iter().filter(|file| draft.changes(file));
@@ -25,17 +21,23 @@ pub(super) fn unchecked(old: &Settings, new: &Settings, draft: &Draft) -> Vec<Pl
             changed.map(|file| format!("whether all TLS clients work with the new {}", file.display())),
         );
     }
-    let of_section = || keytab_of(&old.jaas.as_ref()?.section(&old.auth.sasl_serverconfig)?.kerberos()?);
-    let keytab = of_section().or_else(|| old.auth.kerberos_keytab.clone());
-    if let Some(keytab) = keytab.filter(|keytab| !keeps_contents(keytab, draft)) {
-        subjects
-            .insert(format!("whether clients hold tickets for keys that the new {} lacks", keytab.display()));
-    }
-    if let Some(file) = old.auth.session_secret_file.as_ref().filter(|file| !keeps_secrets(file, draft)) {
-        subjects.insert(format!("whether sessions depend on a secret that the new {} lacks", file.display()));
+    if let Some(keytab) = keytab_in_use(old).filter(|keytab| !keeps_contents(keytab, draft)) {
+        subjects.insert(format!(
+            "whether clients that are not connected hold tickets for keys that the new {} lacks",
+            keytab.display()
+        ));
     }
     if let Some(file) = old.auth.krb5_conf.as_ref().filter(|file| draft.changes(file)) {
         subjects.insert(format!("whether all Kerberos clients work with the new {}", file.display()));
+    }
+    subjects.into_iter().map(|subject| PlanFinding::left_to_trial(Vec::new(), subject)).collect()
+}
+
+/// Reports the other files whose new contents can turn a client away.
+pub(super) fn unchecked(old: &Settings, draft: &Draft) -> Vec<PlanFinding> {
+    let mut subjects = BTreeSet::new();
+    if let Some(file) = old.auth.session_secret_file.as_ref().filter(|file| !keeps_secrets(file, draft)) {
+        subjects.insert(format!("whether sessions depend on a secret that the new {} lacks", file.display()));
     }
     if draft.changes_flags_of_unit() {
         subjects.insert("the flags and the environment in a new drop-in".to_owned());

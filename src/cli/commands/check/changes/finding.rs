@@ -35,11 +35,14 @@ pub(super) struct PlanFinding {
     pub keys: Vec<String>,
     /// A line that can be understood without the other fields.
     pub text: String,
+    /// Whether it only says that something is unknown which a trial will show.
+    #[serde(skip)]
+    pub is_shown_by_trial: bool,
 }
 
 impl PlanFinding {
     pub(super) fn new(kind: FindingKind, keys: Vec<String>, text: impl Into<String>) -> PlanFinding {
-        PlanFinding { kind, keys, text: text.into() }
+        PlanFinding { kind, keys, text: text.into(), is_shown_by_trial: false }
     }
 
     /// Reports that `subject` was not checked for `keys`.
@@ -49,7 +52,12 @@ impl PlanFinding {
             names.push_str(&format!(" and {} more", keys.len() - MAX_LISTED));
         }
         let text = if keys.is_empty() { subject.to_string() } else { format!("{names}: {subject}") };
-        PlanFinding { kind: FindingKind::NotChecked, keys, text }
+        PlanFinding::new(FindingKind::NotChecked, keys, text)
+    }
+
+    /// Like [`PlanFinding::unchecked`], for something that the clients will show once the change is made.
+    pub(super) fn left_to_trial(keys: Vec<String>, subject: impl fmt::Display) -> PlanFinding {
+        PlanFinding { is_shown_by_trial: true, ..PlanFinding::unchecked(keys, subject) }
     }
 
     /// Returns a finding for each of the first `cases`, and one that counts the rest. All begin with `cause`.

@@ -4,11 +4,14 @@
 //! # Invariants
 //!
 //! * A change is refused only because of a fact. Whatever is not known is reported as not checked.
-//! * Only what changes is judged, so a looser value is never refused. Nor is `access.deny.*` or `limit.*`.
+//! * Only what changes is judged, so a looser value is never refused. Nor is a limit on rates, or a deny
+//!   rule that names its clients.
 //! * The server is asked only if a comparison needs its facts.
 
 mod access;
 mod comparison;
+mod credentials;
+mod denials;
 mod diff;
 mod files;
 mod finding;
@@ -17,6 +20,7 @@ mod os_groups;
 mod sessions;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trial;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -28,7 +32,7 @@ use serde::Serialize;
 use super::draft::{Draft, DraftError};
 use crate::common::exit::ExitStatus;
 use crate::common::output;
-use crate::config::{Invocation, LoadRequest, Settings, load};
+use crate::config::{Invocation, LoadRequest, Settings, keys, load};
 use crate::control::client_facts::{ClientFacts, FactsQuery};
 use crate::control::reload_socket::FactsError;
 use crate::host::configuration::OnDisk;
@@ -45,20 +49,22 @@ const FACTS_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Serialize)]
 struct Plan {
     refused: bool,
+    /// Whether anything changes that clients could notice, other than added deny rules.
+    needs_trial: bool,
     changes: Vec<Change>,
     findings: Vec<PlanFinding>,
 }
 
 /// Compares the files below `root` with the configuration of `request`.
-pub(super) fn run(request: &LoadRequest, root: &Path, pid: Option<i32>, is_json: bool) -> ExitStatus {
-    let ask = |query: &FactsQuery| {
-        let found = || match &request.invocation {
-            Invocation::File(file) => ServerProcess::find(file).map(|process| process.pid()),
-            Invocation::Arguments(_) => None,
-        };
-        local_server::facts(pid.or_else(found).ok_or(FactsError::NotRunning)?, query, FACTS_TIMEOUT)
-    };
-    let plan = match examine(request, root, ask) {
+pub(super) fn run(
+    request: &LoadRequest,
+    root: &Path,
+    pid: Option<i32>,
+    precedes_trial: bool,
+    is_json: bool,
+) -> ExitStatus {
+    let ask = |query: &FactsQuery| local_server::facts(server_pid(request, pid)?, query, FACTS_TIMEOUT);
+    let plan = match examine(request, root, precedes_trial, ask) {
         Ok(plan) => plan,
         Err(error) => {
             eprintln!("error: {error}");
@@ -75,9 +81,19 @@ pub(super) fn run(request: &LoadRequest, root: &Path, pid: Option<i32>, is_json:
     ExitStatus::failure_if(plan.refused)
 }
 
+/// Returns `given`, or else finds the server that was started with the configuration.
+fn server_pid(request: &LoadRequest, given: Option<i32>) -> Result<i32, FactsError> {
+    let found = || match &request.invocation {
+        Invocation::File(file) => ServerProcess::find(file).map(|process| process.pid()),
+        Invocation::Arguments(_) => None,
+    };
+    given.or_else(found).ok_or(FactsError::NotRunning)
+}
+
 fn examine(
     request: &LoadRequest,
     root: &Path,
+    precedes_trial: bool,
     ask: impl FnOnce(&FactsQuery) -> Result<ClientFacts, FactsError>,
 ) -> Result<Plan, DraftError> {
     let draft = Draft::open(root)?;
@@ -86,12 +102,21 @@ fn examine(
     let installed = load(request, &OnDisk);
     let mut changes = diff::between(&installed, &drafted, &draft);
     let mut findings = Vec::new();
+    let mut needs_trial = false;
     if let Some(old) = &installed.settings {
-        findings.extend(uncompared(&changes, old));
-        findings.extend(files::unchecked(old, &new, &draft));
+        let for_trial = files::shown_by_trial(old, &new, &draft);
+        needs_trial =
+            !for_trial.is_empty() || changes.iter().any(|change| concerns_clients(change, old, &new));
+        let is_tried = precedes_trial && needs_trial;
+        findings.extend(uncompared(&changes, old, is_tried));
+        findings.extend(for_trial.into_iter().filter(|_| !is_tried));
+        findings.extend(files::unchecked(old, &draft));
         draft.redirect(&mut new);
         findings.extend(files::judge_suites(old, &new, &changes)?);
+        findings.extend(credentials::judge_key_store(old, &new));
+        findings.extend(denials::judge_members(old, &new));
         findings.extend(compare(old, &new, &changes, ask));
+        findings.retain(|finding| !(is_tried && finding.is_shown_by_trial));
     } else {
         let keys =
             changes.iter().filter(|change| change.impact != Impact::None).map(|change| change.key.clone());
@@ -105,19 +130,42 @@ fn examine(
         change.summary.push_str(" (not checked)");
     }
     let refused = findings.iter().any(|finding| finding.kind == FindingKind::Refusal);
-    Ok(Plan { refused, changes, findings })
+    Ok(Plan { refused, needs_trial, changes, findings })
+}
+
+/// A deny rule that is added or extended is an emergency measure, which must neither wait for a trial nor be undone.
+fn concerns_clients(change: &Change, old: &Settings, new: &Settings) -> bool {
+    let Some(name) = change.key.strip_prefix("access.deny.") else {
+        return !change.key.starts_with("server.");
+    };
+    let before = old.access.denied.get(name).map_or(&[][..], Vec::as_slice);
+    !new.access.denied.get(name).is_some_and(|after| before.iter().all(|selector| after.contains(selector)))
 }
 
 /// Reports the changes that can turn a client away, but that no fact can decide.
-fn uncompared(changes: &[Change], old: &Settings) -> Option<PlanFinding> {
+fn uncompared(changes: &[Change], old: &Settings, is_tried: bool) -> Option<PlanFinding> {
     let is_uncompared = |change: &&Change| match change.impact {
+        _ if is_tried && trial::causes::is_shown_by_trial(&change.key) => false,
         Impact::None | Impact::Compared(_) => false,
         Impact::Unchecked => true,
         Impact::UncheckedIfReplaced => change.before.is_some(),
-        Impact::UncheckedWithTls => files::serves_tls(old),
+        Impact::UncheckedWithTls => credentials::serves_tls(old),
     };
     let keys: Vec<String> = changes.iter().filter(is_uncompared).map(|change| change.key.clone()).collect();
     (!keys.is_empty()).then(|| PlanFinding::unchecked(keys, "whether all clients still work"))
+}
+
+/// Returns whether `comparison` judges the key. For some keys it finds only the certain harm, so they stay unchecked.
+fn covers(comparison: Comparison, change: &Change) -> bool {
+    let is_one_of = |ids: [&str; 2]| ids.contains(&change.key.as_str());
+    match comparison {
+        Comparison::Handshakes => change.impact == Impact::UncheckedWithTls,
+        Comparison::Digests => is_one_of([keys::DIGEST_AUTH_ENABLED.id(), keys::DIGEST_AUTH_DIGEST_ALG.id()]),
+        Comparison::LocalSessions => {
+            is_one_of([keys::LOCAL_SESSIONS_ENABLED.id(), keys::LOCAL_SESSIONS_UPGRADING_ENABLED.id()])
+        }
+        _ => change.impact == Impact::Compared(comparison),
+    }
 }
 
 fn compare(
@@ -127,7 +175,7 @@ fn compare(
     ask: impl FnOnce(&FactsQuery) -> Result<ClientFacts, FactsError>,
 ) -> Vec<PlanFinding> {
     let keys_of = |comparison: Comparison| {
-        let own = changes.iter().filter(move |change| change.impact == Impact::Compared(comparison));
+        let own = changes.iter().filter(move |change| covers(comparison, change));
         own.map(|change| change.key.clone())
     };
     let mut findings = Vec::from_iter(comparison::lost_words(old, new));
@@ -136,7 +184,7 @@ fn compare(
     if needed.is_empty() {
         return findings;
     }
-    let all_keys = || needed.iter().copied().flat_map(keys_of).collect();
+    let all_keys = || Vec::from_iter(needed.iter().copied().flat_map(keys_of).collect::<BTreeSet<_>>());
     let facts = ask(&comparison::query(&needed, old, new));
     let scene = facts.map_err(Into::into).and_then(|facts| Scene::new(old, new, facts));
     match scene {

@@ -5,7 +5,9 @@ use std::fs;
 use rcgen::{CertificateParams, KeyPair};
 
 use super::*;
-use crate::control::client_facts::{ClientLogin, ConnectedClient, SessionGroup, ZnodeSize};
+use crate::control::client_facts::{
+    ClientLogin, ConnectedClient, Handshake, SessionGroup, SubtreeSize, Ticket, ZnodeSize,
+};
 
 const KERBEROS: &str = "kerberos.keytab=/etc/zk.keytab\nkerberos.removeHostFromPrincipal=true\nkerberos.removeRealmFromPrincipal=true\n";
 const LOCK: &str = "/hadoop-ha/prod/ActiveStandbyElectorLock";
@@ -18,6 +20,8 @@ fn anonymous(address: &str, count: u32) -> SessionGroup {
         timeout_ms: 30_000,
         login: None,
         identities: vec![("ip".to_owned(), address.to_owned())],
+        handshake: None,
+        ticket: None,
     };
     SessionGroup { client, count, example: 0x17, ephemerals: Vec::new() }
 }
@@ -63,7 +67,7 @@ impl Site {
     /// Returns the printed plan. Lines of `old` and `new` override those that the two have in common.
     fn plan(&self, old: &str, new: &str, facts: Result<ClientFacts, FactsError>) -> String {
         let common = format!(
-            "dataDir={}/data\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n",
+            "dataDir={}/data\ntickTime=2000\ninitLimit=5\nsyncLimit=2\nserver.1=192.0.2.101:1:2\nserver.2=192.0.2.102:1:2\nserver.3=192.0.2.103:1:2\n",
             self.0.path().display()
         );
         let complete = |lines: &str| {
@@ -71,7 +75,7 @@ impl Site {
             format!("{common}{port}{lines}\n")
         };
         let file = self.write("zoo.cfg", &complete(old), &complete(new));
-        let plan = examine(&LoadRequest::file(file), &self.0.path().join("draft"), |_| facts).unwrap();
+        let plan = examine(&LoadRequest::file(file), &self.0.path().join("draft"), false, |_| facts).unwrap();
         let mut out = Vec::new();
         plan.print(&mut out).unwrap();
         let text = String::from_utf8(out).unwrap();
@@ -117,10 +121,10 @@ fn the_effective_values_are_shown() {
 
 #[test]
 fn another_spelling_is_no_change() {
-    let old = "audit.enable=true\nautopurge.purgeInterval=1\n4lw.commands.whitelist=stat,ruok\nserver.2=b:1:2\n\
+    let old = "audit.enable=true\nautopurge.purgeInterval=1\n4lw.commands.whitelist=stat,ruok\nserver.2=192.0.2.102:1:2\n\
                access.deny.x=sasl:a,sasl:b\nsnapCount=4096\ndataLogDir=/logs\njute.maxbuffer=4096";
     let new = "# comment\naudit.enable = True\nautopurge.purgeInterval=60m\n4lw.commands.whitelist=ruok, stat\n\
-               server.2=b:1:2:participant\naccess.deny.x=sasl:b, sasl:a\ndataLogDir=/logs/\nmaxClientCnxns=60\n\
+               server.2=192.0.2.102:1:2:participant\naccess.deny.x=sasl:b, sasl:a\ndataLogDir=/logs/\nmaxClientCnxns=60\n\
                maxSessionTimeout=40000\njute.maxbuffer=0x1000\nDigestAuthenticationProvider.digestAlg=sha-1";
     let site = Site::new();
     site.write("java.env", "", "JVMFLAGS=-Dzookeeper.snapCount=4096");
@@ -279,7 +283,7 @@ fn a_port_that_is_in_use_must_stay_reachable() {
     assert_has(&plan("", "clientPortAddress=127.0.0.1"), &["refused: clients could not reach port 2181"]);
     assert_has(&plan("", "clientPortAddress=zk1"), &["added: zk1 (not checked)", "\"refused\":false"]);
     assert_passes(&plan("clientPortAddress=zk1", "clientPortAddress=0.0.0.0"));
-    assert_has(&plan("", "#clientPort=\nserver.1=a:1:2;2181"), &["\"refused\":false"]);
+    assert_has(&plan("", "#clientPort=\nserver.1=192.0.2.101:1:2;2181"), &["\"refused\":false"]);
     let idle = ClientFacts { is_serving: true, ..ClientFacts::default() };
     assert_passes(&Site::new().plan("", "clientPort=2182", Ok(idle)));
 }
@@ -326,7 +330,7 @@ fn a_key_store_that_can_no_longer_be_opened_is_an_error() {
     let site = Site::new();
     let installed = format!("dataDir=/d\nsecureClientPort=2281\n{}", tls_lines(&site));
     let file = site.write("zoo.cfg", &installed, &format!("{installed}ssl.keyStore.passwordPath=/missing"));
-    let result = examine(&LoadRequest::file(file), &site.0.path().join("draft"), |_| Ok(clients()));
+    let result = examine(&LoadRequest::file(file), &site.0.path().join("draft"), false, |_| Ok(clients()));
     assert!(matches!(&result, Err(DraftError::Config(why)) if why.contains("/missing")), "{result:?}");
 }
 
@@ -367,4 +371,111 @@ fn what_is_not_known_is_reported_as_not_checked() {
     let words = plan("4lw.commands.whitelist=ruok,mntr,stat", "4lw.commands.whitelist=stat");
     assert_has(&words, &["not checked: 4lw.commands.whitelist: ", "ruok", "mntr"]);
     assert_has(&plan("maxCnxns=1\nclientPort=x", "maxCnxns=2"), &["the installed configuration has errors"]);
+}
+
+#[test]
+fn a_deny_rule_is_refused_only_if_it_covers_a_member_or_several_hosts_of_a_network() {
+    let member = "refused: access.deny.x covers 192.0.2.102, the address of member 2";
+    assert_has(&plan("", "access.deny.x=ip:192.0.2.102"), &[member]);
+    assert_has(&plan("", "access.deny.x=group:g\naccess.group.g=ip:192.0.2.102/31"), &[member]);
+    assert_has(
+        &plan("", "access.deny.x=ip:192.0.2.0/28"),
+        &["refused: access.deny.x covers a network", "at 3 addresses"],
+    );
+    for rule in ["ip:192.0.2.0/31", "ip:192.0.2.1, ip:192.0.2.2", "sasl:*"] {
+        let said = plan("access.deny.x=ip:192.0.2.102", &format!("access.deny.x=ip:192.0.2.102, {rule}"));
+        assert_has(&said, &["\"refused\":false,\"needs_trial\":false"]);
+    }
+    assert_has(&plan("access.deny.x=sasl:a", "access.deny.x=sasl:b"), &["\"needs_trial\":true"]);
+}
+
+#[test]
+fn local_sessions_that_cannot_take_locks_are_refused_while_there_are_locks() {
+    let plan = |new: &str, ephemerals| Site::new().plan("", new, Ok(ClientFacts { ephemerals, ..clients() }));
+    assert_has(
+        &plan("localSessionsEnabled=true", 2),
+        &["refused: with localSessionsEnabled=true", "2 ephemeral znodes"],
+    );
+    assert_has(&plan("localSessionsEnabled=true", 0), &["\"refused\":false"]);
+    assert_has(
+        &plan("localSessionsEnabled=true\nlocalSessionsUpgradingEnabled=true", 2),
+        &["\"refused\":false"],
+    );
+}
+
+#[test]
+fn a_size_limit_that_is_raised_is_not_refused() {
+    let subtrees = vec![SubtreeSize { root: "/rm".to_owned(), znodes: 50, bytes: 0 }];
+    let limit = |znodes: u32| format!("limit.rm.path=/rm\nlimit.rm.znodes={znodes}");
+    let plan = |old, new| {
+        Site::new().plan(
+            &limit(old),
+            &limit(new),
+            Ok(ClientFacts { subtrees: subtrees.clone(), ..clients() }),
+        )
+    };
+    assert_has(&plan(20, 10), &["refused: limit.rm.znodes=10 is below the present 50 znodes of /rm"]);
+    assert_has(&plan(10, 20), &["\"refused\":false"]);
+}
+
+#[test]
+fn a_version_that_a_client_does_not_offer_is_refused() {
+    let site = Site::new();
+    let tls = tls_lines(&site) + "clientPort=2181\nsecureClientPort=2281\n";
+    let plan = |suites: &[u16]| {
+        let mut facts = clients();
+        facts.sessions[0].client.handshake = Some(Handshake { suites: suites.to_vec(), chain: Vec::new() });
+        site.plan(&tls, &format!("{tls}ssl.enabledProtocols=TLSv1.3"), Ok(facts))
+    };
+    assert_has(
+        &plan(&[0xc02b]),
+        &["no version and cipher suite that a client offers: the session 0x17 of nn/h1"],
+    );
+    assert_has(&plan(&[0xc02b, 0x1301]), &["\"refused\":false"]);
+}
+
+/// Returns a keytab with one AES key of `zk@R` for each version.
+fn keytab(versions: &[u8]) -> String {
+    let entry = |version: &u8| {
+        let fields =
+            [&b"\0\x01\0\x01R\0\x02zk\0\0\0\x01\0\0\0\0"[..], &[*version, 0, 17, 0, 16], &[*version; 16]]
+                .concat();
+        [&(fields.len() as u32).to_be_bytes()[..], &fields].concat()
+    };
+    String::from_utf8([5, 2].into_iter().chain(versions.iter().flat_map(entry)).collect()).unwrap()
+}
+
+#[test]
+fn a_keytab_must_keep_the_key_of_an_unexpired_ticket() {
+    let plan = |versions: &[u8], expires_at| {
+        let site = Site::new();
+        let line =
+            format!("kerberos.keytab={}", site.write("zk.keytab", &keytab(&[1, 2]), &keytab(versions)));
+        let mut facts = clients();
+        facts.sessions[0].client.ticket =
+            Some(Ticket { service: "zk@R".to_owned(), kvno: 2, enctype: 17, expires_at });
+        site.plan(&line, &line, Ok(facts))
+    };
+    let in_2100 = 4_102_444_800;
+    let parts = [
+        "refused: the new keytab lacks the key",
+        "nn/h1",
+        "version 2 of the key of zk@R",
+        "until 2100-01-01",
+        "allow_lockout",
+    ];
+    assert_has(&plan(&[3], in_2100), &parts);
+    assert_has(&plan(&[3, 2], in_2100), &["\"refused\":false"]);
+    assert_has(&plan(&[3], 1000), &["\"refused\":false"]);
+}
+
+#[test]
+fn a_trial_replaces_what_is_not_checked_only_for_the_client_port() {
+    let site = Site::new();
+    let new = "enforceQuota=true\npolicy.a.path=/a\npolicy.a.all=sasl:a\nmetricsProvider.httpPort=7001";
+    site.plan("", new, Ok(clients()));
+    let request = LoadRequest::file(site.0.path().join("zoo.cfg"));
+    let plan = examine(&request, &site.0.path().join("draft"), true, |_| Ok(clients())).unwrap();
+    let keys: Vec<&String> = plan.findings.iter().flat_map(|finding| &finding.keys).collect();
+    assert_eq!(keys, ["metricsProvider.httpPort"]);
 }
