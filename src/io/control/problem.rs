@@ -162,7 +162,7 @@ kinds! {
         "a changed keytab was refused, and the previous keys are still in use",
         "run oxkeeper doctor keytab, and correct the file before the next restart";
     Krb5ConfRejected "krb5_conf_rejected" Warning Degraded MayNotReturn
-        "the last reload found a new mistake in krb5.conf",
+        "krb5.conf has a new mistake",
         "run oxkeeper doctor kerberos, correct the file, and reload";
     PeerTicketsFailing "peer_tickets_failing" Warning Degraded MayNotReturn
         "this member can no longer obtain Kerberos tickets for the other members",

@@ -63,6 +63,7 @@ pub use default_keytab::keytab_of;
 pub(crate) use errors::KerberosError;
 pub use ffi::use_krb5_conf;
 pub use leave::exit_immediately;
+pub(crate) use profile::changed_kdcs::ChangedKdcs;
 pub(crate) use profile::copy::{Krb5ConfChange, krb5_conf_change, missing_copy_warning};
 pub use profile::{configure_library, library_warning};
 pub use realms::{default_realm, name_policy};

@@ -8,7 +8,7 @@ use crate::os::clock::unix_seconds;
 
 /// The Kerberos port to use if `krb5.conf` does not give one.
 const DEFAULT_PORT: u16 = 88;
-/// How long [`skips_preauthentication`] waits for each lookup and each answer.
+/// How long a probe waits for each lookup and each answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A `kdc` line of krb5.conf.
@@ -25,16 +25,22 @@ pub fn listed(conf: &Krb5Conf, realm: &str) -> Vec<KdcEntry> {
 /// Returns whether the first listed KDC that answers issues a ticket to `principal` without seeing its key.
 pub(in crate::kerberos) fn skips_preauthentication(conf: &Krb5Conf, principal: &str) -> bool {
     let Some((client, realm)) = principal.rsplit_once('@') else { return false };
+    matches!(first_answer(&listed(conf, realm), client, realm), Some(KdcResponse::Reply(_)))
+}
+
+/// Returns whether one of `kdcs` answers at all. The request names no account that could be locked.
+pub(in crate::kerberos) fn any_answers(kdcs: &[KdcEntry], realm: &str) -> bool {
+    first_answer(kdcs, "oxkeeper-probe", realm).is_some()
+}
+
+fn first_answer(kdcs: &[KdcEntry], client: &str, realm: &str) -> Option<KdcResponse> {
     let service = format!("krbtgt/{realm}");
     let request = AsRequest { client, service: &service, realm, enctypes: &AES, preauth: None, filler: 0 };
     let message = request.encode(unix_seconds());
-    let kdcs = listed(conf, realm).into_iter();
-    let answer =
-        kdcs.flat_map(|kdc| addresses(&kdc.host, kdc.port, TIMEOUT).unwrap_or_default()).find_map(|kdc| {
-            let transports = [KdcTransport::Tcp, KdcTransport::Udp];
-            transports.into_iter().find_map(|transport| ask(kdc, transport, &message, TIMEOUT).answer.ok())
-        });
-    matches!(answer, Some(KdcResponse::Reply(_)))
+    kdcs.iter().flat_map(|kdc| addresses(&kdc.host, kdc.port, TIMEOUT).unwrap_or_default()).find_map(|kdc| {
+        let transports = [KdcTransport::Tcp, KdcTransport::Udp];
+        transports.into_iter().find_map(|transport| ask(kdc, transport, &message, TIMEOUT).answer.ok())
+    })
 }
 
 /// Parses `host`, `host:port` or `[::1]:port`, optionally prefixed with `tcp/` or `udp/`. Returns `None` for

@@ -97,7 +97,12 @@ fn with_includes(source: &PathBuf) -> io::Result<Vec<u8>> {
     })
 }
 
-/// Reads the site's files again for a reload, without applying them.
+/// Returns `None` unless the process is a server that uses Kerberos.
+pub(super) fn contents_at_start_and_now() -> Option<[Krb5Conf; 2]> {
+    StartupProfile::in_use().map(|start| [start.contents.clone(), Krb5Conf::read(&start.sources)])
+}
+
+/// Reads the site's files again, without applying them.
 pub(crate) fn krb5_conf_change() -> Option<Krb5ConfChange> {
     let start = StartupProfile::in_use()?;
     let now = Krb5Conf::read(&start.sources);

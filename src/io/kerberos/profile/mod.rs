@@ -4,6 +4,7 @@
 //! libkrb5 rejects or partly skips. In these cases, libkrb5 is given a generated file, which it calls a
 //! *profile*. A server always gives it copies, so that a later mistake in the file does no harm ([`copy`]).
 
+pub(super) mod changed_kdcs;
 pub(super) mod copy;
 mod private_file;
 

@@ -14,9 +14,9 @@ use tracing::warn;
 
 use super::{jaas_file, session_secrets};
 use crate::config::Settings;
-use crate::control::problem::Problem;
+use crate::control::problem::{Problem, ProblemKind};
 use crate::kerberos::quorum::{peer_ticket_problems, refresh_peer_tickets};
-use crate::kerberos::{missing_copy_warning, poll_keytabs};
+use crate::kerberos::{ChangedKdcs, Krb5ConfChange, krb5_conf_change, missing_copy_warning, poll_keytabs};
 use crate::os::clock;
 use crate::os::secrecy::exposed;
 use crate::replica::{close_if_denied, survey_idle_clients};
@@ -65,7 +65,26 @@ pub(crate) fn watch(
     if let Some(logins) = logins {
         repeat(monitor, ProblemSource::Kerberos, move || logins.problems())?;
     }
+    if settings.quorum.is_distributed() && settings.quorum.sasl.learner_require {
+        watch_krb5_conf(settings, monitor)?;
+    }
     watch_connections(monitor)
+}
+
+/// A member works with its copy of krb5.conf. After its next start, it needs the file itself to join the others.
+fn watch_krb5_conf(settings: &Settings, monitor: &Arc<ServerMonitor>) -> io::Result<()> {
+    let owner = Arc::clone(monitor);
+    let mut kdcs = ChangedKdcs::new(&settings.auth);
+    let problem = |cause| Problem::caused_by(ProblemKind::Krb5ConfRejected, cause);
+    repeat(monitor, ProblemSource::Kdcs, move || {
+        let damage = match krb5_conf_change() {
+            Some(Krb5ConfChange::Damaged { cause }) => Some(problem(cause)),
+            Some(Krb5ConfChange::NeedsRestart { .. }) | None => None,
+        };
+        let is_damaged = damage.is_some();
+        owner.record_problems(ProblemSource::Krb5Conf, Vec::from_iter(damage));
+        if is_damaged { Vec::new() } else { Vec::from_iter(kdcs.defect().map(problem)) }
+    })
 }
 
 fn watch_connections(monitor: &Arc<ServerMonitor>) -> io::Result<()> {

@@ -24,6 +24,8 @@ pub(crate) enum ProblemSource {
     Keytabs,
     PeerTickets,
     Krb5Conf,
+    /// The KDCs of a changed krb5.conf.
+    Kdcs,
     Kerberos,
     Connections,
     Reload,

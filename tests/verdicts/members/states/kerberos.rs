@@ -106,6 +106,9 @@ fn of_krb5_conf() -> Vec<State> {
         fault("a syntax error in krb5.conf", break_syntax, restore_krb5_conf)
             .reports("krb5_conf_rejected")
             .unknown(&[KDC]),
+        fault("krb5.conf lists no KDC that answers", move_kdc_to_closed_port, restore_krb5_conf)
+            .reports("krb5_conf_rejected")
+            .unknown(&[KDC]),
         fault("krb5.conf maps the members to another realm", map_to_other_realm, restore_krb5_conf)
             .reports("restart_pending")
             .unknown(&[NEXT_START, KDC])
@@ -188,6 +191,12 @@ fn edit_krb5_conf(lab: &Lab, from: &str, to: &str) {
 fn restore_krb5_conf(lab: &mut Lab) {
     put_back(&lab.file(SUBJECT, "krb5.conf"));
     lab.reload(SUBJECT);
+}
+
+/// A server notices this without a reload.
+fn move_kdc_to_closed_port(lab: &mut Lab) {
+    let closed = format!("    kdc = 127.0.0.1:{}\n#", ports::free());
+    edit(&lab.file(SUBJECT, "krb5.conf"), |text| text.replace("    kdc =", &closed));
 }
 
 fn map_to_other_realm(lab: &mut Lab) {
