@@ -112,12 +112,31 @@ two_others_serve() {
 
 # The findings come from $ROOT/findings.
 compare_configs() { # compare_configs OLD NEW
-    local changes findings
+    local changes findings needs_trial=false
     [ ! -e "$ROOT/cannot-compare" ] || { echo "$2 is invalid" >&2; return 2; }
     changes=$(grep -vxFf "$1" "$2" | sed -nE '/^server/d; s/^([^#].*)=(.*)/{"key": "\1", "summary": "-> \2"}/p' | paste -sd, -)
     findings=$(cat "$ROOT/findings" 2> /dev/null)
-    echo "{\"changes\": [$changes], \"findings\": [$findings]}"
+    [ ! -e "$ROOT/needs-trial" ] || needs_trial=true
+    echo "{\"needs_trial\": $needs_trial, \"changes\": [$changes], \"findings\": [$findings]}"
     [[ $findings != *refusal* ]]
+}
+
+# The verdict comes from $ROOT/verdict. A move of clients on any host puts each $ROOT/verdict-after-move in its place.
+try_on_clients() { # try_on_clients STEP CONFIG --baseline DIR --pid PID OPTION...
+    local file
+    case $1 in
+        begin)
+            [ -e "$4/baseline.json" ] || { mkdir -p "$4/members" && : > "$4/baseline.json" && echo saved >> "$ROOT/baselines"; }
+            echo '{}'
+            ;;
+        judge) [ "$(find "$4/members" -type f | wc -l)" -ge 2 ] && cat "$ROOT/verdict" ;;
+        move)
+            [[ $* != *--with-logins* ]] && event "move $8"
+            for file in "$ROOT"/../zk?/verdict-after-move; do [ ! -e "$file" ] || mv "$file" "${file%-after-move}"; done
+            cat "$ROOT/tls-clients" 2> /dev/null || echo '[]'
+            ;;
+        prepare-rollback) [ ! -e "$ROOT/kept" ] || cat "$ROOT/kept" ;;
+    esac
 }
 
 # A host whose version is empty lacks the package.
@@ -136,6 +155,7 @@ oxkeeper() {
         'check --directories '*) printf '%s\n' "$ROOT/my data" "$ROOT/logs" ;;
         'reload --retire-secret --pid 1') [ ! -e "$ROOT/cannot-retire" ] && event retire ;;
         check\ *\ --learners) [ ! -e "$ROOT/behind-nat" ] || { echo quorum.learnerAddresses=192.0.2.1 && false; } ;;
+        trial\ *) try_on_clients "${@:2}" ;;
         check\ *\ --ids-after\ *) ;;
         check\ *\ --changes-to\ *) compare_configs "$2" "$4$2" ;;
         check\ *) [ ! -e "$ROOT/fails-check" ] ;;
@@ -164,6 +184,10 @@ print_origin() {
 # sh install.sh OPTION...: only a change of zoo.cfg needs a restart. tests/packages/playbook_checks.sh tests the real origins.
 sh() {
     local name names=(zoo.cfg ca.pem server.crt session.secret) installed=$ROOT/etc/oxkeeper
+    if [ "$2 ${3:-}" = '--dry-run --undo' ]; then
+        [ "$(< "$4/zoo.cfg")" = "$(< "$installed/zoo.cfg")" ] || echo 'Restart needed'
+        return
+    fi
     case $2 in
         --dry-run)
             for name in "${names[@]}"; do
@@ -178,7 +202,7 @@ sh() {
             for name in "${names[@]}"; do ! is_replaced "$name" || cp "$FILES/.plan" "$installed/$name.origin"; done
             cp "$FILES"/* "$installed" && sync
             ;;
-        --undo) rm -f "$installed"/*.origin && cp "$3"/* "$installed" ;;
+        --undo) rm -f "$installed"/*.origin && cp "$3"/* "$installed" && sync ;;
         --draft) install -D "$FILES/zoo.cfg" "$3$installed/zoo.cfg" ;;
         --adopt) for name in "${names[@]}"; do print_origin "$name"; done ;;
         *) unexpected sh "$@" ;;

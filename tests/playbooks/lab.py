@@ -9,7 +9,7 @@ import unittest
 from pathlib import Path
 from unittest import mock
 
-from oxkeeper_control import ensemble, waiting
+from oxkeeper_control import ensemble, trial, waiting
 from oxkeeper_control.directory import Directory
 from oxkeeper_control.procedures import run_procedure
 from oxkeeper_control.site import Failure, Output, Unreachable
@@ -128,6 +128,7 @@ class Lab(unittest.TestCase):
         # The bundles leave the scripts out, because each host has a copy with its own paths.
         for patch in (
             mock.patch.object(ensemble, "FILES", self.path),
+            mock.patch.multiple(trial, WATCH_SECONDS=0, WATCH_ROUNDS=1, RECONNECT_SECONDS=0),
             mock.patch.object(waiting, "ASKING_INTERVAL_SECONDS", 3600),
             mock.patch.dict(os.environ, PATH=f"{self.path}:{os.environ['PATH']}"),
         ):

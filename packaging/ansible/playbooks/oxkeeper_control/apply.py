@@ -9,6 +9,7 @@ from .ensemble import FILES, Ensemble
 from .membership import Server, plan_steps, survives_restart
 from .reply import Reply
 from .site import Failure, is_true
+from .trial import Trial
 from .waiting import announce_wait
 
 
@@ -21,6 +22,7 @@ class Apply:
         self._ensemble = ensemble
         self._site = ensemble.site
         self._directory = directory
+        self._trial = Trial(ensemble, directory)
         self._views = [view_of(reply) for reply in ensemble.survey if reply.has("serving")]
         # The members remember these hosts until a run has retired them.
         self._former = {host for reply in ensemble.survey for host in reply.all("known_host")} - set(directory.hosts)
@@ -30,6 +32,7 @@ class Apply:
             self._wanted.add(replace(server, is_observer=own["oxkeeper_role"] == "observer"))
 
     def run(self) -> None:
+        self._trial.finish_rollback()
         self._check_membership()
         self._ensemble.copy_package(reply.host for reply in self._ensemble.survey if not reply.has("has_package"))
         leaving = self._claim_former_members()
@@ -122,11 +125,11 @@ class Apply:
             if self._site.is_dry_run and number > 1:
                 continue
             inputs = {**self._inputs(servers), "ALLOW_OUTAGE": needs_outage, "CHANGES_MEMBERS": self._changes_members()}
-            order = self._ensemble.plan(self._ensemble.members + [reply.host for reply in leaving], inputs)
+            order = self._ensemble.plan(self._ensemble.members + [reply.host for reply in leaving], {**inputs, "MAY_TRY": True})
             if self._directory.state["reconfig"] and self._changes_members() and not self._site.is_dry_run:
                 with announce_wait(self._site, "localhost", "the ensemble to accept the new members"):
                     run_locally("bash", FILES / "reconfigure.sh", self._directory.path, *map(str, sorted(servers)))
-            self._ensemble.change(order, inputs)
+            self._trial.change(order, inputs)
 
     def _retire(self, reachable: list[str]) -> None:
         self._ensemble.call_each("retire", reachable + self._ensemble.members, self._inputs(self._wanted))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 from base64 import b64decode, b64encode
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from shlex import quote
@@ -26,7 +26,7 @@ rm -rf "$folder"
 """
 RESULT = re.compile(r"oxkeeper-result:(\d+):([\w+/=]*):([\w+/=]*):")
 # The actions that install the files of the latest plan.
-INSTALLING = ("renew", "change", "start")
+INSTALLING = ("renew", "change", "start", "take_back")
 LOST_CONNECTION = (
     "The run was interrupted, or has lost its connection. The member completes a change that it has begun. "
     "Run the playbook again to continue."
@@ -64,6 +64,10 @@ class Ensemble:
         self.newcomers: set[str] = set()
         # The members that need a change, but that oxkeeper_only leaves out.
         self.postponed: list[str] = []
+        # Whether the latest plan changes anything that clients could notice.
+        self.needs_trial = False
+        # The last lines of a run that succeeds.
+        self.conclusion: list[str] = []
         self._directory = directory
         # The ID of the latest plan, and the files that it has tested. Another run or an editor may change the directory.
         self._plan_id = ""
@@ -194,11 +198,15 @@ class Ensemble:
         with announce_wait(self.site, host, f"{subject} to be copied"):
             return self.site.execute(host, script, data)
 
-    def plan(self, hosts: list[str], inputs: dict[str, object] | None = None) -> list[str]:
-        """Shows the plan, and returns the members that need a change, in their order. Fails if the plan is refused."""
+    def read_files(self, hosts: list[str]) -> None:
+        """Takes the files that the following actions install from the setup directory."""
         if self._directory:
             self._plan_id = self._directory.installations.new_id()
             self._planned_files = self._directory.files_of(hosts, self._plan_id)
+
+    def plan(self, hosts: list[str], inputs: dict[str, object] | None = None) -> list[str]:
+        """Shows the plan, and returns the members that need a change, in their order. Fails if the plan is refused."""
+        self.read_files(hosts)
         members = sorted((self._plan_member(host, inputs) for host in hosts), key=lambda member: member.reply.get("rank"))
         replies = [member.reply for member in members]
         self.show(replies)
@@ -207,6 +215,7 @@ class Ensemble:
         if self._directory:
             plan.refuse_unsafe(self._directory.installations)
         chosen = listed_in(self.site, "oxkeeper_only") or hosts
+        self.needs_trial = any(member.needs_trial for member in members if member.host in chosen)
         self._renewing = [reply.host for reply in replies if reply.has("renews") and reply.host in chosen]
         order = [reply.host for reply in replies if reply.get("need") != "nothing"]
         self.postponed = [host for host in order if host not in chosen]
@@ -226,7 +235,9 @@ class Ensemble:
             self._warn_at_end(host, text if "not checked" in text else f"not checked: {text}")
         return member
 
-    def change(self, order: list[str], inputs: dict[str, object] | None = None) -> None:
+    def change(
+        self, order: list[str], inputs: dict[str, object] | None = None, after_each: Callable[[str], None] = lambda host: None
+    ) -> None:
         if self.site.is_dry_run:
             return
         if self._goes_back:
@@ -234,6 +245,7 @@ class Ensemble:
         self.call_each("renew", self._renewing, inputs)
         for host in order:
             self.call_each("change", [host], inputs)
+            after_each(host)
 
     def _retire_secret(self, order: list[str]) -> None:
         """One running member is enough. If it has no secret, it prevents one until its restart, so the earliest is asked."""

@@ -62,6 +62,7 @@ class MemberPlan:
             report = json.loads(b64decode(reply.get("comparison")) or b'{"changes": [], "findings": []}')
             self._changes = [(printable(change["key"]), printable(change["summary"])) for change in report["changes"]]
             self._findings = [(finding["kind"], printable(finding["text"])) for finding in report["findings"]]
+            self.needs_trial = bool(report.get("needs_trial"))
         except (ValueError, KeyError, TypeError) as error:
             raise Failure(f"{self.host}: The result of oxkeeper check --changes-to cannot be read: {error!r}") from None
 

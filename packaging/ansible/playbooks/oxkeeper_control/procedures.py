@@ -28,7 +28,7 @@ def run_procedure(name: str, site: Site) -> None:
     check_options(name, site)
     try:
         with ExitStack() as cleanup:
-            run_claimed(name, site, cleanup)
+            conclusion = run_claimed(name, site, cleanup)
     except OSError as error:
         raise Failure(f"On this host: {error}") from None
     except Failure as failure:
@@ -36,9 +36,12 @@ def run_procedure(name: str, site: Site) -> None:
         raise Failure(re.sub(r"(?<!reload )(?<!other )--force\b", "-e oxkeeper_force=true", str(failure))) from None
     if not site.has_changed:
         site.say("Nothing changed.")
+    for line in conclusion:
+        site.say(line)
 
 
-def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
+def run_claimed(name: str, site: Site, cleanup: ExitStack) -> list[str]:
+    """Returns the lines that follow all others."""
     directory = open_directory(site, cleanup) if name in ("apply", "rotate") else None
     skipped = listed_in(site, "oxkeeper_skip")
     members = [host for host in (directory.hosts if directory else listed_hosts(site)) if host not in skipped]
@@ -67,6 +70,7 @@ def run_claimed(name: str, site: Site, cleanup: ExitStack) -> None:
         ensemble.change(ensemble.plan(members))
     if ensemble.postponed:
         site.say(f"oxkeeper_only leaves out {', '.join(ensemble.postponed)}. To change them too, repeat the command without it.")
+    return ensemble.conclusion
 
 
 def check_options(name: str, site: Site) -> None:

@@ -2,6 +2,7 @@
 # apply.sh: installs this member's files from the setup directory, with the server lines in SERVERS.
 
 . "${BASH_SOURCE[0]%/*}/draft.sh"
+. "${BASH_SOURCE[0]%/*}/trial.sh"
 
 CONFIG=${CONFIG:-$(unit_config)}
 TIMER=oxkeeper-backup.timer
@@ -252,6 +253,7 @@ change() {
         restart | start) restart ;;
     esac || give_up put_back
     verify || give_up put_back
+    keep_for_trial
     end_change
     quietly systemctl enable oxkeeper || exit 1
     ! would_boot_zookeeper || suspend_zookeeper_unit || exit 1

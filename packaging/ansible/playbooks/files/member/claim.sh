@@ -70,6 +70,7 @@ survey() {
     reply has_package "$(has oxkeeper && echo true || echo false)"
     reply interrupted "$([ -d "$PENDING" ] && echo true || echo false)"
     ! is_true "$members" has_groups || reply has_groups true
+    [ "$PROCEDURE" != apply ] || survey_trial
     reply session_timeout "$(setting longest_session_seconds || echo 0)"
     grep -a . <<< "$lines" | reply_list server
     hosts=$({ cat "$KNOWN_HOSTS" 2> /dev/null; sed 's/^[^=]*=//; s/:.*//' <<< "$lines"; } | sort -u | grep .)

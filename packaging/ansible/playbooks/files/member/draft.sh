@@ -129,7 +129,7 @@ test_ids() {
 
 # Passes on the changed settings, and what they would do to the connected clients. A new member has neither.
 compare_with_clients() {
-    local pid unchecked="It was not checked which settings change, and whether the connected clients can stay"
+    local pid options=(--json) unchecked="It was not checked which settings change, and whether the connected clients can stay"
     grep -q '^would change' "$folder/installed" && has_server_lines || return 0
     if ! write_draft; then
         warn_at_end "$unchecked, because $NO_DRAFT."
@@ -137,7 +137,8 @@ compare_with_clients() {
     fi
     waiting_for "the comparison with the connected clients"
     pid=$(unit_property oxkeeper MainPID)
-    oxkeeper check "$CONFIG" --changes-to "$DRAFT_ROOT" --pid "${pid:-0}" --json > "$folder/comparison" 2> "$folder/output"
+    ! ${MAY_TRY:-false} || options+=(--before-trial)
+    oxkeeper check "$CONFIG" --changes-to "$DRAFT_ROOT" --pid "${pid:-0}" "${options[@]}" > "$folder/comparison" 2> "$folder/output"
     case $? in
         0 | 1) reply comparison "$(base64 -w 0 "$folder/comparison")" ;;
         *) warn_at_end "$unchecked: $(sed "s|$DRAFT_ROOT||g" "$folder/output" | paste -sd' ' -)" ;;
