@@ -23,6 +23,14 @@ class Migration(Lab):
         self.assertEqual(self.events(), "retire zk1, stop zk1, start zk1, stop zk3, start zk3, retire zk2, stop zk2, start zk2")
         self.assertEqual(self.running(), ["zookeeper"] * 3)
 
+    def test_the_last_lines_say_what_the_site_lacks(self):
+        for host in self.hosts.values():
+            host.write("etc/oxkeeper/zoo.cfg", f"dataDir=/data\naudit.enable=true\n{host.read('etc/oxkeeper/zoo.cfg')}")
+        self.play("migrate", directory=self.directory)
+        advice = self.said.partition("The site still lacks:")[2]
+        self.assertRegex(advice, "(?s)--backups.*metricsProvider.className.*rescue.socket=.*oxkeeper.ensemble.apply\n$")
+        self.assertNotIn("audit", advice)
+
     def test_the_way_back_moves_the_files_of_an_interrupted_synchronization_aside(self):
         self.play("migrate")
         self.events()

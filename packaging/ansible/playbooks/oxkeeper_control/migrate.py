@@ -3,13 +3,38 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from pathlib import Path
+from shlex import quote
 
 from .adopt import adopt, warn_of_unsupported_hosts
 from .ensemble import Ensemble
 from .membership import Server
 from .reply import Reply
 from .site import Failure, is_true
+
+# What a site can lack, with the commands that add it. `oxkeeper decide lacking` gives the names.
+ADDITIONS = {
+    "super_user": (
+        "a super user, which the administrator's shell needs; write your own realm",
+        "sh {directory}/kadmin.sh",
+        "echo superUser.zkadmin=zkadmin@EXAMPLE.COM >> {directory}/site.cfg",
+    ),
+    "kerberos": ("Kerberos, and with it a super user; see securing.md",),
+    "backups": ("scheduled backups", "oxkeeper setup --out {directory} --backups"),
+    "metrics": (
+        "metrics for the alerts, on port 7000; open that only to your monitoring",
+        "echo metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider >> {directory}/site.cfg",
+    ),
+    "audit_log": (
+        "an audit log",
+        "printf '%s\\n' audit.enable=true audit.layout=json audit.file=/var/log/oxkeeper/audit.log >> {directory}/site.cfg",
+    ),
+    "rescue_socket": (
+        "the local socket for oxkeeper transfer, rescue and doctor sessions",
+        "echo rescue.socket=/run/oxkeeper/rescue.sock >> {directory}/site.cfg",
+    ),
+}
 
 
 def migrate(ensemble: Ensemble, directory: Path) -> None:
@@ -35,6 +60,21 @@ def migrate(ensemble: Ensemble, directory: Path) -> None:
             if site.option("oxkeeper_directory") is not None:
                 raise Failure(message) from None
             site.say(f"warning: {message}")
+        else:
+            if site.has_changed and not site.is_dry_run:
+                # Advice must not make a migration that has succeeded look as if it had failed.
+                with suppress(Failure):
+                    ensemble.conclusion = describe_lacking(ensemble, quote(str(directory)))
+
+
+def describe_lacking(ensemble: Ensemble, directory: str) -> list[str]:
+    lacking = {name for host in ensemble.members for name in ensemble.call("list_lacking", host).all("lacks")}
+    lines = []
+    for name, (subject, *commands) in ADDITIONS.items():
+        if name in lacking:
+            lines += [f"  - {subject}", *(f"        {command.format(directory=directory)}" for command in commands)]
+    install = f"Add what you want, and then run: ansible-playbook -i {directory}/inventory oxkeeper.ensemble.apply"
+    return ["The site still lacks:", *lines, install] if lines else []
 
 
 def require_same_servers(survey: list[Reply]) -> None:

@@ -11,6 +11,7 @@
 mod activation;
 mod answer;
 mod keytabs;
+mod lacking;
 mod login;
 mod members;
 mod settings;
@@ -37,6 +38,8 @@ pub(crate) struct DecideArgs {
 enum Question {
     /// Which settings are in effect
     Settings(settings::SettingsArgs),
+    /// What a migrated site should add
+    Lacking { config: PathBuf },
     /// Which members a configuration lists
     Members(members::MembersArgs),
     /// Print a configuration with other members
@@ -75,6 +78,7 @@ pub(crate) fn run(args: &DecideArgs) -> ExitStatus {
 fn print(question: &Question) -> Result<(), DecideError> {
     let text = match question {
         Question::Settings(args) => answer::format(&settings::read(args)?),
+        Question::Lacking { config } => answer::format(&lacking::find(config)?),
         Question::Members(args) => answer::format(&members::read(args)?),
         Question::WithMembers { config, servers } => {
             // The file may have any character set, and must keep its bytes.

@@ -191,3 +191,8 @@ describe() {
 }
 
 adopt() { sh "$FILES/install.sh" --adopt | sed -n 's/^origin: /origin=/p'; }
+
+list_lacking() {
+    decide lacking "$CONFIG" || exit 1
+    systemctl is-enabled --quiet oxkeeper-backup.timer 2> /dev/null || reply lacks backups
+}
