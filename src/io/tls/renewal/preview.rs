@@ -68,7 +68,7 @@ impl PortPreview {
     /// Returns an error if a setting is invalid or a file cannot be used.
     pub fn load(side: &TlsSide) -> Result<PortPreview, TlsError> {
         let renewal = Renewal::load(side, TlsRole::Client.prefix())?;
-        let trust = Trust::new(&renewal.in_use).ok();
+        let trust = Trust::new(&renewal.in_use.for_incoming()).ok();
         Ok(PortPreview { renewal, trust, hosts: TlsRole::Client.hosts(side)? })
     }
 

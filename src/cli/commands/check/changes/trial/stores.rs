@@ -31,9 +31,10 @@ pub(super) struct Stores {
 
 impl Stores {
     fn of(side: &TlsSide) -> Stores {
+        let incoming = side.server_trust_store.location.as_deref();
         Stores {
             key_store: side.key_store.location.as_deref().and_then(digest_of),
-            trust_store: side.trust_store.location.as_deref().and_then(digest_of),
+            trust_store: incoming.or(side.trust_store.location.as_deref()).and_then(digest_of),
             lists: side.crl_path.iter().filter_map(|file| digest_of(file)).collect(),
             chain: PortPreview::load(side).map(|port| port.presented()).unwrap_or_default(),
         }
