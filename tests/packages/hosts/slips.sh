@@ -29,7 +29,7 @@ outcome() { # outcome STATUS
     if [ "$1" != 0 ]; then
         verdict=refused
         ! grep -q 'done: ' "$work/played" || verdict=failed
-        ! grep -q 'was put back' "$work/played" || verdict='rolled back'
+        ! grep -qE 'was (put|taken) back' "$work/played" || verdict='rolled back'
     elif grep -q 'not checked' "$work/played"; then
         verdict='not checked'
     elif grep -q 'warning: ' "$work/played"; then
@@ -192,7 +192,7 @@ make_wrong_tls_settings() {
     step admin securing own-kerberos && step admin securing accept
     correct_setting 'stage 1' :
     slip 16 'RSA suites for the generated key' "$refused" 'no cipher suite' edits "add ssl.{${RSA_SUITES/ /,}}"
-    slip 17 ssl.clientAuth=need 'not checked, 3 changed' 'not checked: ssl.clientAuth' edits 'sed -i /^ssl.clientAuth/s/none/need/ ensemble/site.cfg'
+    slip 17 ssl.clientAuth=need 'accepted, 3 changed' 'clients have worked' edits 'sed -i /^ssl.clientAuth/s/none/need/ ensemble/site.cfg'
     step admin securing use
     correct_setting 'stage 2' :
     slip 27 'RSA suites between members' "$refused" 'split the quorum' edits "add ssl.quorum.{${RSA_SUITES/ /,}}"
