@@ -64,12 +64,13 @@ fn the_longer_history_notices_a_writer_that_started_no_span() {
 }
 
 #[test]
-fn dates_show_another_writer_only_if_the_clock_was_not_set_back() {
+fn dates_show_another_writer_unless_a_clock_step_explains_them() {
     crate::types::mutant::assert_detects(&["clock-set-back-shows-other-writer"], || {
         let dated = |epoch, counter, time| (Zxid::new(epoch, counter), Fingerprint { time, hash: 0 });
-        let leader = track(&[dated(1, 1, 100), dated(2, 1, 200)]);
+        let leader = track(&[dated(1, 1, 100), dated(2, 1, 140)]);
         let ending_at = |time| track(&[dated(1, 1, 100), dated(2, 7, time)]);
-        assert!(ending_at(150).predates(leader.lineage()));
+        assert!(ending_at(120).predates(leader.lineage()));
+        assert!(ending_at(99).predates(leader.lineage()));
         assert!(!ending_at(50).predates(leader.lineage()));
     });
 }

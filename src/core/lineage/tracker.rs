@@ -31,8 +31,8 @@ pub struct LineageTracker {
     /// The transaction before the log segment that leads up to the snapshot, if that segment begins within an epoch.
     covered_base: Option<Zxid>,
     seen: SeenChanges,
-    /// Whether the last transaction that was appended or replayed is dated before an earlier one.
-    was_clock_set_back: bool,
+    /// The milliseconds by which the last transaction that was appended or replayed is dated before the newest one.
+    clock_setback: i64,
 }
 
 /// The changes that znodes or transactions have shown. Unlike [`Lineage::last_change`], which is only an upper
@@ -144,15 +144,15 @@ impl LineageTracker {
     /// An epoch has one writer, and so one clock. Its first transaction cannot be younger than all the later ones, unless
     /// that clock was set back by more than the rest of the history took. This shows different writers even if the local
     /// history has only a snapshot, which has no fingerprints.
+    ///
+    /// If the history ends before its newest date, a clock was set back, and a gap up to that size shows nothing.
     pub(super) fn predates(&self, other: &Lineage) -> bool {
-        if self.was_clock_set_back && !mutant::on("clock-set-back-shows-other-writer") {
-            return false;
-        }
+        let tolerance = if mutant::on("clock-set-back-shows-other-writer") { 0 } else { self.clock_setback };
         let SeenChanges { latest, earlier, earliest, newest_time } = self.seen;
         let has_change_in =
             |epoch| [latest, earlier, earliest].into_iter().flatten().any(|zxid| zxid.epoch() == epoch);
         other.spans.iter().any(|span| {
-            matches!(span.origin, SpanOrigin::Epoch(first) if first.time > newest_time)
+            matches!(span.origin, SpanOrigin::Epoch(first) if first.time > newest_time.saturating_add(tolerance))
                 && has_change_in(span.first.epoch())
         })
     }
@@ -200,8 +200,8 @@ impl LineageTracker {
             self.change = Some((zxid, fingerprint.hash));
             self.seen.record(zxid, fingerprint.time);
         }
-        self.was_clock_set_back = fingerprint.time < self.seen.newest_time;
         self.seen.newest_time = self.seen.newest_time.max(fingerprint.time);
+        self.clock_setback = self.seen.newest_time.saturating_sub(fingerprint.time);
         if zxid.0 != self.lineage.last().0.wrapping_add(1) {
             self.recent.clear();
         } else if self.recent.len() == RECENT_HASHES {
