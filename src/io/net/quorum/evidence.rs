@@ -14,7 +14,7 @@ use crate::net::peering::call_back;
 use crate::net::peering::names::KnownHost;
 use crate::peer_proto::LinkToken;
 use crate::types::ServerId;
-use crate::zab::admission::{Admission, Answer, Evidence, LineEvidence, ServerLines, Source};
+use crate::zab::admission::{Admission, Answer, Evidence, LineEvidence, Objection, ServerLines, Source};
 
 /// After this time without an answer, a matching address admits the learner.
 const ANSWER_PATIENCE: Duration = Duration::from_millis(200);
@@ -73,8 +73,7 @@ async fn weigh(
     let mut questions = ask_all(shared, candidate, if is_authenticated { &[] } else { lines });
     let started = Instant::now();
     let mut reported = None;
-    // Otherwise, a server that keeps trying would get in whenever the real member is slow for a moment.
-    let needs_answer = shared.gate.was_impersonated(server);
+    let needs_answer = shared.gate.needs_answer(server);
     while reported.is_none() {
         let is_refused = needs_answer || matches!(evidence.decide(), Admission::Refused(_));
         let wait = if is_refused { limit } else { ANSWER_PATIENCE };
@@ -82,7 +81,7 @@ async fn weigh(
             Ok(Some(result)) => result,
             Err(_) if needs_answer => {
                 evidence.lines.iter_mut().for_each(|line| line.answer = Answer::Disowns);
-                break;
+                return evidence.decide();
             }
             Ok(None) | Err(_) => break,
         };
@@ -93,6 +92,11 @@ async fn weigh(
         }
     }
     let admission = evidence.decide();
+    if reported.is_some() {
+        shared.gate.record_confirmation(candidate);
+    } else if admission == Admission::Refused(Objection::Disowned) {
+        shared.gate.record_impersonation(server);
+    }
     if admission == Admission::Verified
         && let Some(lines) = reported.or_else(|| lines_in_vote(shared, candidate))
     {

@@ -25,7 +25,7 @@ use crate::control::learners::{IrregularLearner, Standing};
 use crate::disk::Disk as _;
 use crate::net::peering::PeerConnection;
 use crate::os::disk::RealDisk;
-use crate::peer_proto::NOT_ADMITTED;
+use crate::peer_proto::{LinkToken, NOT_ADMITTED};
 use crate::types::{LinkId, ServerId};
 use crate::zab::admission::{Admission, Objection, Roster, ServerLines, server_lines};
 
@@ -54,6 +54,8 @@ pub(crate) struct Gate {
     admitted: Mutex<BTreeMap<LinkId, (Candidate, Admission)>>,
     /// The listed servers that have disowned a connection.
     impersonated: Mutex<BTreeSet<ServerId>>,
+    /// The token that each listed server has confirmed last.
+    confirmed: Mutex<BTreeMap<ServerId, LinkToken>>,
     refused: Mutex<BTreeMap<Origin, (Standing, Instant)>>,
 }
 
@@ -97,7 +99,6 @@ impl Gate {
 
     /// Records a refusal, and logs it unless it repeats a recent one.
     pub(super) fn refuse(&self, server: Option<ServerId>, from: IpAddr, standing: Standing) {
-        self.impersonated.lock().extend(server.filter(|_| standing == Standing::RefusedDisowned));
         let mut refused = self.refused.lock();
         refused.retain(|_, (_, when)| when.elapsed() < REFUSAL_REPORTED);
         if refused.len() >= MAX_REFUSALS && !refused.contains_key(&(server, from)) {
@@ -108,8 +109,20 @@ impl Gate {
         }
     }
 
-    pub(super) fn was_impersonated(&self, server: ServerId) -> bool {
-        self.impersonated.lock().contains(&server)
+    pub(super) fn record_impersonation(&self, server: ServerId) {
+        self.impersonated.lock().insert(server);
+    }
+
+    pub(super) fn record_confirmation(&self, candidate: Candidate) {
+        self.confirmed.lock().extend(candidate.token.map(|token| (candidate.server, token)));
+    }
+
+    /// Returns whether a call-back to `server` that times out counts as a refusal. Otherwise, another user of its host
+    /// would get in whenever the real member is slow for a moment.
+    pub(super) fn needs_answer(&self, server: ServerId) -> bool {
+        let confirmed = self.confirmed.lock().get(&server).copied();
+        let is_linked = |token| self.admitted.lock().values().any(|(link, _)| link.token == Some(token));
+        confirmed.is_some_and(is_linked) || self.impersonated.lock().contains(&server)
     }
 
     pub(super) fn link_closed(&self, link: LinkId) {

@@ -60,16 +60,39 @@ fn ensemble_a_java_observer_is_served_only_once_a_file_lists_it() {
     run(|| unlisted_observer(Kind::Java396));
 }
 
+/// Starts a second server with the id of observer 4, and with other ports.
+fn launch_twin(group: &Group) -> Outcome<Member> {
+    let mut twin = Member::new(4, Kind::Oxkeeper, true, None, false);
+    let lines = [&group.server_lines()[..3], &[twin.server_line()]].concat();
+    let config = twin.write_config(&group.site, &lines, &group.lines)?;
+    twin.launch(&group.site, &config)?;
+    Ok(twin)
+}
+
+#[test]
+fn ensemble_a_stalled_member_keeps_its_place() {
+    run(|| {
+        let lines = vec!["syncLimit=120".to_owned()];
+        let mut group =
+            Group::start(&Plan { observers: vec![Kind::Oxkeeper], lines, ..Plan::of(&[Kind::Oxkeeper; 3]) })?;
+        let leader = group.leader(SETTLE)?;
+        group.member(4).signal(Signal::STOP);
+        let twin = launch_twin(&group)?;
+        wait_for_refusal(&mut group, leader, "another server runs with that id");
+        group.member(4).signal(Signal::CONT);
+        assert_eq!(twin.mode(), None);
+        assert!(!twin.data_dir().join("oxkeeper/session-secret").exists());
+        Ok(group.wait_all()?)
+    });
+}
+
 #[test]
 fn ensemble_a_running_member_disowns_another_server_on_its_host() {
     run(|| {
         let mut group =
             Group::start(&Plan { observers: vec![Kind::Oxkeeper], ..Plan::of(&[Kind::Oxkeeper; 3]) })?;
         let leader = group.leader(SETTLE)?;
-        let mut twin = Member::new(4, Kind::Oxkeeper, true, None, false);
-        let lines = [&group.server_lines()[..3], &[twin.server_line()]].concat();
-        let config = twin.write_config(&group.site, &lines, &[])?;
-        twin.launch(&group.site, &config)?;
+        let twin = launch_twin(&group)?;
         wait_for_refusal(&mut group, leader, "another server runs with that id");
         // The twin is examined again within this time, and its address must not make up for the missing answer.
         group.member(4).signal(Signal::STOP);
