@@ -59,3 +59,19 @@ fn a_password_file_works_or_its_mistake_is_named() {
         assert!(output.contains(expected), "{text:?}: {output}");
     }
 }
+
+#[test]
+fn an_auth_file_may_have_blanks_and_empty_lines_around_its_line() {
+    let dir = Dir::new("auth-file");
+    let server = ox::start(&Spec::new()).unwrap();
+    let address = server.address();
+    let shell = |text: &str, command: &[&str]| {
+        let file = dir.write("auth", text).display().to_string();
+        run(&[&["shell", "-server", &address, "--auth-file", &file], command].concat())
+    };
+    assert_eq!(shell("digest:bob:pw", &["create", "/own", "x", "auth::cdrwa"]).0, Some(0));
+    for (text, code) in [("digest:bob:pw \t\r\n\n", 0), ("\n digest:bob:pw\n", 0), ("digest:bob:other", 1)] {
+        let (status, output) = shell(text, &["get", "/own"]);
+        assert_eq!(status, Some(code), "{text:?}: {output}");
+    }
+}

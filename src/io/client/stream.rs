@@ -59,7 +59,5 @@ pub trait SaslClient: Send + Sync {
     fn begin(&self, server: &HostPort) -> Result<Box<dyn SaslSession>, String>;
 
     /// Describes a likely mistake in the file of the password, to be reported if a server rejects it.
-    fn password_mistake(&self) -> Option<&'static str> {
-        None
-    }
+    fn password_mistake(&self) -> Option<&'static str>;
 }

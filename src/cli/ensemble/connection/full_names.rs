@@ -103,4 +103,8 @@ impl SaslClient for FullNameAuthenticator {
         let fallback = if is_unnamed { &self.local_name } else { &self.shared_name };
         Ok(self.inner.begin_with_fallback(host, fallback.clone()))
     }
+
+    fn password_mistake(&self) -> Option<&'static str> {
+        self.inner.password_mistake()
+    }
 }

@@ -374,7 +374,7 @@ impl ConnectionConfig {
         let text =
             TextFile::new(&bytes).utf8().ok_or_else(|| wrong(&"this is not UTF-8 text; save it as UTF-8"))?;
         let (scheme, auth) = text
-            .trim_end()
+            .trim()
             .split_once(':')
             .ok_or_else(|| wrong(&"expected the form scheme:credentials, such as digest:user:password"))?;
         Ok(Some((scheme.to_owned(), Secret::new(auth))))
