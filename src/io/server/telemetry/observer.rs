@@ -322,7 +322,10 @@ impl Observe for Observer {
         match *event {
             Event::Answered { conn, op, path, code, ref stages, bytes } => {
                 self.request_metrics.answered(conn, op, path, stages, bytes);
-                self.request_metrics.count_operation(op);
+                // A new session is counted when it opens, because a local one has no such event.
+                if op != OpCode::CreateSession {
+                    self.request_metrics.count_operation(op);
+                }
                 self.metrics.decisions.count(operation_of(op), code);
                 self.notices.answered(conn, op, path, bytes);
                 self.count_work(conn, op, code, stages.replied);
