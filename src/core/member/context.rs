@@ -227,4 +227,12 @@ impl MemberContext {
         self.outbox.disk(DiskOp::SaveConflict(conflict.clone().map(Box::new)));
         self.history.set_conflict(conflict);
     }
+
+    /// Asks for a copy of the history, unless a complete one exists. ZooKeeper and earlier releases do not know about
+    /// the refusal of a leader, and would overwrite the files. None of them overwrites damaged ones.
+    pub(crate) fn copy_history_after_refusal(&mut self) {
+        if self.history.damaged_files(&self.promises).is_none() {
+            self.outbox.disk(DiskOp::CopyHistory(*self.promises.last_zxid.get()));
+        }
+    }
 }

@@ -343,11 +343,7 @@ fn refuse(
             local: own,
             other: HistorySummary { epoch: refusal.epoch, ..theirs },
         }));
-        // ZooKeeper and earlier releases do not know about the refusal, and would overwrite the files. None of them
-        // overwrites damaged ones.
-        if cx.history.damaged_files(&cx.promises).is_none() {
-            cx.outbox.disk(DiskOp::CopyHistory(*cx.promises.last_zxid.get()));
-        }
+        cx.copy_history_after_refusal();
     }
     RoleEnd::Refused(refusal)
 }

@@ -42,6 +42,8 @@ pub(super) fn resume_conflict(recorded: Option<Conflict>, cx: &mut MemberContext
     };
     cx.outbox.push(MemberOutput::Warning(LastCopyWarning::Refused(refusal)));
     cx.history.resume_refusal(conflict);
+    // The refusal is recorded before the copy is made, which a crash may have interrupted.
+    cx.copy_history_after_refusal();
 }
 
 /// Returns whether the local history still continues the one that was part of `conflict`.

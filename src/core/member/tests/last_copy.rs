@@ -103,7 +103,14 @@ fn a_leader_without_the_committed_data_is_refused_until_the_operator_decides() {
     let survivor = &cluster.servers[&1];
     assert!(survivor.member.refuses_leader() && !survivor.roles.iter().any(|role| role.serving));
     assert!(warned(&cluster, |warning| matches!(warning, LastCopyWarning::Refused(_))));
-    assert!(cluster.disks[&1].exists("/data/before-resync-100000002/README".as_ref()).unwrap());
+    let readme = std::path::Path::new("/data/before-resync-100000002/README");
+    assert!(cluster.disks[&1].exists(readme).unwrap());
+
+    cluster.kill(1);
+    cluster.disks[&1].remove(readme).unwrap();
+    cluster.start(1);
+    cluster.advance(1000);
+    assert!(cluster.disks[&1].exists(readme).unwrap(), "an interrupted copy is made again");
 
     for id in [2, 3] {
         cluster.kill(id);
