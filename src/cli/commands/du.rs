@@ -1,6 +1,7 @@
 //! `oxkeeper du`: shows which parts of a tree are large, and which znodes are approaching `jute.maxbuffer`.
 //!
-//! The command only reads. It keeps a path and a few counters in memory for each znode that has children.
+//! The command only reads. It keeps a few counters in memory for each znode that has children, but not its path: the
+//! total length of those paths grows with the square of the tree's depth.
 
 use crate::common::error::{CommandError, sanitize};
 use crate::common::exit::ExitStatus;
@@ -13,6 +14,8 @@ use clap::Args;
 use hashbrown::HashMap;
 use serde_json::json;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write;
 
 /// Show which parts of a tree are large
@@ -93,6 +96,40 @@ impl ChildListSize {
     }
 }
 
+/// Finds the longest lists of children in a tree whose znodes arrive in any order.
+#[derive(Default)]
+struct ChildLists {
+    /// Together they give a path a 128-bit hash, so collisions can be ignored.
+    hashers: [RandomState; 2],
+    by_parent: HashMap<[u64; 2], ChildListSize>,
+    /// The number of children by reply size and path. A list that drops out can return only when it grows, and its path
+    /// is known again then.
+    longest: BTreeMap<(Reverse<u64>, String), u64>,
+}
+
+impl ChildLists {
+    /// Adds a child, keeps the `most` longest lists, and returns the new reply size of the parent's list.
+    fn add(&mut self, parent: &str, name: &str, most: usize) -> u64 {
+        let hash = self.hashers.each_ref().map(|hasher| hasher.hash_one(parent));
+        let list = self.by_parent.entry(hash).or_default();
+        let mut rank = (Reverse(list.reply_bytes()), parent.to_owned());
+        self.longest.remove(&rank);
+        list.count += 1;
+        list.name_bytes += name.len() as u64;
+        rank.0 = Reverse(list.reply_bytes());
+        self.longest.insert(rank, list.count);
+        if self.longest.len() > most {
+            self.longest.pop_last();
+        }
+        list.reply_bytes()
+    }
+
+    /// Returns the path, the number of children and the reply size of the longest lists, longest first.
+    fn rows(&self) -> impl Iterator<Item = (&str, u64, u64)> {
+        self.longest.iter().map(|((Reverse(bytes), path), count)| (path.as_str(), *count, *bytes))
+    }
+}
+
 /// Returns the `most` largest entries of a map, largest first. Entries of equal size are ordered by path.
 fn largest<V: Copy, K: Ord>(of: &HashMap<String, V>, most: usize, size: impl Fn(&V) -> K) -> Vec<(&str, V)> {
     let mut rows: Vec<_> = of.iter().map(|(path, value)| (path.as_str(), *value)).collect();
@@ -113,8 +150,7 @@ struct Sizes {
     /// For each znode within `depth` levels of the root, the usage of its descendants, excluding the znode
     /// itself.
     descendants: HashMap<String, Usage>,
-    /// The size of the child list of each znode that has children.
-    children: HashMap<String, ChildListSize>,
+    children: ChildLists,
     /// Data size and path of the `max_rows` largest znodes, largest first.
     largest_data: Vec<(u64, String)>,
     /// Size in bytes of the largest data or child list seen so far.
@@ -129,7 +165,7 @@ impl Sizes {
             max_rows: most,
             total: Usage::default(),
             descendants: HashMap::new(),
-            children: HashMap::new(),
+            children: ChildLists::default(),
             largest_data: Vec::new(),
             max_bytes: 0,
         }
@@ -158,23 +194,19 @@ impl Sizes {
             row.znodes += 1;
             row.bytes += bytes;
         }
-        let children = self.children.entry_ref(parent).or_default();
-        children.count += 1;
-        children.name_bytes += name.len() as u64;
-        self.max_bytes = self.max_bytes.max(children.reply_bytes());
+        self.max_bytes = self.max_bytes.max(self.children.add(parent, name, self.max_rows));
     }
 
     fn print(&self, args: &DuArgs, max_buffer: u64, forbidden: u64) -> Result<(), CommandError> {
         let mut out = output::stdout();
         let rows = largest(&self.descendants, self.max_rows, |below| *below);
-        let lists = largest(&self.children, self.max_rows, ChildListSize::reply_bytes);
+        let lists = self.children.rows();
         if args.json {
             let below =
                 rows.iter().map(|(path, b)| json!({ "path": path, "znodes": b.znodes, "bytes": b.bytes }));
             let data = self.largest_data.iter().map(|(size, path)| json!({ "path": path, "bytes": size }));
-            let lists = lists.iter().map(
-                |(path, list)| json!({ "path": path, "children": list.count, "bytes": list.reply_bytes() }),
-            );
+            let lists =
+                lists.map(|(path, count, size)| json!({ "path": path, "children": count, "bytes": size }));
             let all = json!({ "path": args.path, "znodes": self.total.znodes, "bytes": self.total.bytes,
                 "forbidden": forbidden, "below": below.collect::<Vec<_>>(), "largestData": data.collect::<Vec<_>>(),
                 "longestLists": lists.collect::<Vec<_>>(), "maxBuffer": max_buffer });
@@ -197,9 +229,8 @@ impl Sizes {
             writeln!(out, "{size:>27}  {}{}", sanitize(path), mark(*size))?;
         }
         writeln!(out, "\nlongest lists of children (number of children, reply size in bytes):")?;
-        for (path, list) in lists {
-            let size = list.reply_bytes();
-            writeln!(out, "{:>12} {size:>14}  {}{}", list.count, sanitize(path), mark(size))?;
+        for (path, count, size) in lists {
+            writeln!(out, "{count:>12} {size:>14}  {}{}", sanitize(path), mark(size))?;
         }
         Ok(())
     }
@@ -245,7 +276,16 @@ mod tests {
         let sizes = sizes("/a", 1, 9, &of_a);
         let rows = largest(&sizes.descendants, 9, |b| b.bytes);
         assert_eq!(rows, [("/a/b", Usage { znodes: 2, bytes: 101 })]);
-        assert!(!sizes.children.contains_key("/"), "the parent of the subtree is not counted");
+        assert!(
+            sizes.children.rows().all(|(path, ..)| path != "/"),
+            "the parent of the subtree is not counted"
+        );
+    }
+
+    #[test]
+    fn a_list_that_has_dropped_out_returns_with_all_its_children() {
+        let sizes = sizes("/", 1, 1, &["/a/1", "/b/1", "/b/2", "/a/2", "/a/3"].map(|path| (path, 0)));
+        assert_eq!(sizes.children.rows().collect::<Vec<_>>(), [("/a", 3, 88 + 3 * 5)]);
     }
 
     #[test]
@@ -253,9 +293,7 @@ mod tests {
         let sizes = sizes("/", 1, 2, &TREE);
         assert_eq!(sizes.largest_data, [(100, "/a/b/c".to_owned()), (50, "/ab".to_owned())]);
         let answer = |names: &[&str]| 88 + names.iter().map(|n| 4 + n.len() as u64).sum::<u64>();
-        let lists = largest(&sizes.children, 2, ChildListSize::reply_bytes);
-        let summary: Vec<_> =
-            lists.iter().map(|(path, list)| (*path, list.count, list.reply_bytes())).collect();
+        let summary: Vec<_> = sizes.children.rows().collect();
         assert_eq!(summary, [("/", 2, answer(&["a", "ab"])), ("/a", 2, answer(&["b", "e"]))]);
         assert_eq!(super::tests::sizes("/", 1, 0, &TREE).max_bytes, 100);
         assert!(is_near_max_buffer(80, 100) && !is_near_max_buffer(79, 100));

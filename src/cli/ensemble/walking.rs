@@ -75,6 +75,10 @@ impl<'s> Walk<'s> {
         }
         while let Some(level) = self.levels.last_mut() {
             if let Some(znode) = level.ready.pop_front() {
+                // In a deep chain, the paths of all levels together would need the square of its depth.
+                if level.ready.is_empty() && level.names.is_empty() {
+                    self.levels.pop();
+                }
                 return Ok(Some(self.enter(znode)));
             }
             let some: Vec<String> = level
