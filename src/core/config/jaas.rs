@@ -36,6 +36,8 @@ pub struct Jaas {
     pub sections: Vec<JaasSection>,
     /// The lines on which a word without quotes contains a slash.
     pub bare_slashes: BTreeSet<usize>,
+    /// The line of a `/*` that only the end of the file closes.
+    pub unclosed_comment: Option<usize>,
 }
 
 /// One section, such as `Server`, `Client`, `QuorumServer` or `QuorumLearner`.
@@ -119,6 +121,18 @@ pub struct BadJaas {
 }
 
 impl Jaas {
+    /// Returns the line, the description and the remedy for each kind of valid syntax that is probably a mistake.
+    pub(crate) fn syntax_warnings(&self) -> impl Iterator<Item = (usize, &'static str, &'static str)> {
+        let slash = self.bare_slashes.first().map(|line| {
+            let what = "a value with a slash has no quotes, so ZooKeeper would ignore the rest of this line";
+            (*line, what, "put the value in double quotes")
+        });
+        let comment = self.unclosed_comment.map(|line| {
+            (line, "this comment has no end, so the rest of the file is ignored", "end the comment with */")
+        });
+        slash.into_iter().chain(comment)
+    }
+
     pub fn section(&self, name: &str) -> Option<&JaasSection> {
         self.sections.iter().find(|s| s.name == name)
     }
@@ -240,6 +254,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         at_start: true,
         budget: CONFIG_MAX_BYTES,
         bare_slashes: BTreeSet::new(),
+        unclosed_comment: None,
         property,
     };
     let mut jaas = Jaas::default();
@@ -263,7 +278,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         }
         jaas.sections.push(section);
     }
-    Ok(Jaas { bare_slashes: reader.bare_slashes, ..jaas })
+    Ok(Jaas { bare_slashes: reader.bare_slashes, unclosed_comment: reader.unclosed_comment, ..jaas })
 }
 
 /// What the next word would be.
@@ -290,6 +305,7 @@ struct JaasParser<'a> {
     /// How many more bytes `${name}` expansions may add.
     budget: usize,
     bare_slashes: BTreeSet<usize>,
+    unclosed_comment: Option<usize>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
@@ -362,10 +378,14 @@ impl JaasParser<'_> {
             };
             let end = if let Some(body) = self.rest.strip_prefix("/*") {
                 // As in Java's `StreamTokenizer`, the opening `*` cannot also close the comment, but the end of the file can.
-                self.rest.len() - body.split_once("*/").map_or(0, |(_, after)| after.len())
-            } else if self.rest.strip_prefix('/').is_some_and(starts_comment)
-                || (after_blank && self.rest.starts_with('#'))
-            {
+                let after = body.split_once("*/").map(|(_, after)| after);
+                self.unclosed_comment = after.is_none().then_some(self.line);
+                self.rest.len() - after.map_or(0, str::len)
+            } else if self.rest.strip_prefix('/').is_some_and(starts_comment) {
+                // Java skips the character after a slash unseen, so a slash at the end of a line hides the next line.
+                let mut after = self.rest.char_indices().skip(2);
+                after.find(|(_, c)| matches!(c, '\n' | '\r')).map_or(self.rest.len(), |(at, _)| at)
+            } else if after_blank && self.rest.starts_with('#') {
                 self.rest.find(['\n', '\r']).unwrap_or(self.rest.len())
             } else {
                 return;

@@ -209,7 +209,9 @@ impl ConfigLoader<'_> {
         }
         // Quotes or a trailing comment in an invalid value are probably what makes it invalid, so the remedy
         // for that mistake replaces the generic one.
-        let habit = value_lints::lint(key.kind, &raw.text);
+        // The text of Oxkeeper's own keys has a grammar, whose check is stricter.
+        let has_grammar = key.is_oxkeeper_only && key.kind == ConfigValueKind::Text;
+        let habit = value_lints::lint(key.kind, &raw.text).filter(|_| !has_grammar);
         let with_habit = |remedy: String| habit.map_or(remedy, |(why, remedy)| format!("{why}: {remedy}"));
         let value = match java_values::interpret(key, &raw.text) {
             ValueCheck::Valid(value) => {
@@ -481,15 +483,8 @@ impl ConfigLoader<'_> {
         };
         match parse_jaas(&text, &property) {
             Ok(jaas) => {
-                if let Some(line) = jaas.bare_slashes.first() {
-                    let what =
-                        "a value with a slash has no quotes, so ZooKeeper would ignore the rest of this line";
-                    findings.warn(
-                        &ConfigLocation::line(&source, *line),
-                        "",
-                        what,
-                        "put the value in double quotes",
-                    );
+                for (line, what, remedy) in jaas.syntax_warnings() {
+                    findings.warn(&ConfigLocation::line(&source, line), "", what, remedy);
                 }
                 rules::check_jaas(&jaas, settings, &ConfigLocation::whole(&source), findings);
                 settings.jaas = Some(Arc::new(jaas));

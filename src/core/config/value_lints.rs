@@ -24,17 +24,17 @@ pub(crate) fn odd_character(text: &str) -> Option<&'static str> {
     })
 }
 
-/// Returns a message and a remedy if the value looks like a mistake. Free-form text and secrets may contain
-/// anything, so they are not checked.
+/// Returns a message and a remedy if the value looks like a mistake. Secrets may contain anything, so they are not
+/// checked, and text such as a certificate's name may contain any character.
 pub(crate) fn lint(kind: ConfigValueKind, text: &str) -> Option<(&'static str, &'static str)> {
-    if matches!(kind, ConfigValueKind::Text | ConfigValueKind::Secret | ConfigValueKind::Environment) {
+    if matches!(kind, ConfigValueKind::Secret | ConfigValueKind::Environment) {
         return None;
     }
     let commented = text.split_once('#').is_some_and(|(before, _)| before.ends_with([' ', '\t']));
     if commented {
         return Some(("the text after # is part of the value", "put comments on their own lines"));
     }
-    if let Some(odd) = odd_character(text) {
+    if let Some(odd) = odd_character(text).filter(|_| kind != ConfigValueKind::Text) {
         return Some((odd, "retype the value"));
     }
     let [open, close] = QUOTES;
@@ -57,6 +57,7 @@ mod tests {
         for text in ["/data#1", "/da\"ta", "\"", "", "#"] {
             assert_eq!(odd(ConfigValueKind::Path, text), None, "{text}");
         }
+        assert_eq!(odd(ConfigValueKind::Text, "CN=\u{ff08}a\u{ff09}"), None);
         assert_eq!(odd(ConfigValueKind::Secret, "\"a #b\""), None);
         for text in ["\u{ff12}\u{ff10}", "2181\u{a0}", "/data\u{200b}", "/da\u{3000}ta"] {
             assert_eq!(odd(ConfigValueKind::Path, text), Some(false), "{text:?}");

@@ -21,7 +21,7 @@ public final class Sections {
         ConfigFile file;
         try {
             file = new ConfigFile(path.toUri());
-        } catch (SecurityException e) {
+        } catch (SecurityException | IllegalArgumentException e) {
             return "refused";
         }
         StringBuilder out = new StringBuilder();

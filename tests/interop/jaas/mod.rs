@@ -18,7 +18,7 @@ use crate::support::{Kind, java, process};
 const SECTIONS: [&str; 4] = ["Server", "Quorum-2.x", "_a$", "*"];
 const WORDS: [&str; 9] = ["a", "true", "user_x", "com.sun.M", "k-1.2", "$x", "*", "é表", "ab/cd"];
 const FLAGS: [&str; 6] = ["required", "REQUISITE", "Sufficient", "optional", "optional", "required"];
-const SPACES: [&str; 16] = [
+const SPACES: [&str; 17] = [
     " ",
     " ",
     "\n",
@@ -34,7 +34,8 @@ const SPACES: [&str; 16] = [
     " / b}\n",
     "//\r",
     "/*\r\n*/",
-    " /\n",
+    " /\n}\n",
+    " /\r\n",
 ];
 /// The parts of a string.
 const PARTS: [&str; 36] = [

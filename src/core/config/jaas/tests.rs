@@ -40,6 +40,8 @@ fn the_star_that_opens_a_comment_does_not_close_it() {
     assert_eq!(names("/*/ A { }; */ B { };"), ["B"]);
     assert_eq!(names("/**/ A { };"), ["A"]);
     assert_eq!(names("/*/ A { };"), [""; 0]);
+    let warned = |text| read(text).unwrap().syntax_warnings().map(|(line, ..)| line).collect::<Vec<_>>();
+    assert_eq!((warned("/**/ A { };\n/*/ B { };\n"), warned("/* A */")), (vec![2], vec![]));
 }
 
 #[test]

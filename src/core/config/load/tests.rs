@@ -57,6 +57,16 @@ fn with(lines: &str) -> String {
 }
 
 #[test]
+fn a_comment_after_a_name_gets_one_warning() {
+    for line in ["superUser.ops=ann", "superUser=ann", "sasl.serverconfig=Server", "kerberos.principal=zk"] {
+        let warnings = |text: &str| texts(&load_text(&with(text)), Severity::Warning);
+        let commented = warnings(&format!("{line} # on call"));
+        assert_eq!(commented.len(), warnings(line).len() + 1, "{commented:?}");
+        assert!(commented.concat().contains("comments"), "{commented:?}");
+    }
+}
+
+#[test]
 fn separate_stores_for_the_two_roles_of_tls_are_read_and_a_mistyped_key_prevents_a_start() {
     // The admin server uses the members' stores.
     let tls = with(
