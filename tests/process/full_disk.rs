@@ -132,10 +132,10 @@ fn a_disk_without_inodes_is_full_until_files_are_removed() {
     let others = disk.path().join("others");
     fs::create_dir(&others).unwrap();
     assert!((0..200).any(|n| fs::write(others.join(n.to_string()), "").is_err()));
-    eventually("the problems", || {
-        let health = server.ask("hlth");
-        health.contains("disk_full\t") && health.contains("has run out of inodes")
-    });
+    eventually("the problem", || server.ask("hlth").contains("disk_full\t"));
+    let status = ox::command(&["status", "--ensemble", "--server", &server.address()]);
+    let (_, status) = process::run(status, None, SETTLE).unwrap();
+    assert!(status.contains("inodes"), "{status}");
     assert_eq!(client.delete("/a").unwrap(), 0);
     fs::remove_dir_all(others).unwrap();
     eventually("a write", || client.create("/b", b"", 0).unwrap() == 0);
