@@ -147,9 +147,12 @@ impl Disk for RealDisk {
     fn create_new(&self, path: &Path) -> io::Result<RealFile> {
         let create = || self.write_options(path).read(true).create_new(true).open(path);
         let file = with_path(path, retry_during_shortage(create))?;
-        if let Content::Configuration { group, .. } = self.content {
-            // This fails if the server's account is not in that group, and the file then keeps the account's own.
-            let _ = std::os::unix::fs::fchown(&file, None, group);
+        if let Content::Configuration { group: Some(group), .. } = self.content
+            && file.metadata().is_ok_and(|new| new.gid() != group)
+        {
+            // This fails if the server's account is not in that group, or if the unit's filter refuses the call. The file
+            // then keeps the account's own group.
+            let _ = std::os::unix::fs::fchown(&file, None, Some(group));
         }
         Ok(RealFile::new(file))
     }
