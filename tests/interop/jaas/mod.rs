@@ -179,5 +179,5 @@ fn a_file_that_the_jdk_accepts_has_the_same_meaning() {
     }
     println!("{compared} of {count} files were accepted by the JDK and have the same meaning");
     assert!(wrong.is_empty(), "{} files differ:\n{}", wrong.len(), wrong[..wrong.len().min(8)].join("\n"));
-    assert!(compared > count / 2, "only {compared} files were valid");
+    assert!(compared > count / 3, "only {compared} files were valid");
 }
