@@ -97,6 +97,8 @@ class Site:
     def say(self, text):
         self._lab.said += text.replace(DOMAIN, "") + "\n"
 
+    say_last = say
+
     def option(self, name, default=None):
         return self._options.get(name, default)
 

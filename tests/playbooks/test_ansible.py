@@ -36,5 +36,9 @@ class Playbooks(Lab):
             self.assertIn("omit --limit", self.failure_of(playbook, options=limit))
         self.assertIn("Omit --limit", self.failure_of(PLAYBOOKS / "upgrade.yml", "/dev/null", limit, 4))
 
+    def test_the_outcome_follows_the_recap(self):
+        output = self.failure_of(PLAYBOOKS / "apply.yml", options=["-e", "oxkeeper_only=zk9"])
+        self.assertRegex(output, "PLAY RECAP.*\nlocalhost.*\n+oxkeeper_only names zk9")
+
     def test_a_missing_inventory_is_named(self):
         self.assertIn("other/inventory does not exist", self.failure_of(PLAYBOOKS / "apply.yml", "other/inventory"))

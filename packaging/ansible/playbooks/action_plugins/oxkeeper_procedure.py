@@ -1,4 +1,4 @@
-"""Runs one procedure of `oxkeeper_control`. This is the only file that uses Ansible's interfaces."""
+"""Runs one procedure of `oxkeeper_control`. Only the plugins use Ansible's interfaces."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ from ansible.plugins.loader import become_loader, connection_loader
 # The playbooks also run from a plain directory, where the collection's import path does not exist.
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from oxkeeper_control.epilogue import EPILOGUE
 from oxkeeper_control.procedures import run_procedure
 from oxkeeper_control.site import Failure, Output, Unreachable, is_true
 
@@ -46,7 +47,9 @@ class ActionModule(ActionBase):
         try:
             run_procedure(self._task.args["name"], self)
         except Failure as failure:
-            self._display.display(str(failure), color=constants.COLOR_ERROR)
+            # Ctrl-C also ends the connections, and no recap follows it.
+            if isinstance(failure, Unreachable) or not EPILOGUE.add(str(failure), constants.COLOR_ERROR):
+                self._display.display(str(failure), color=constants.COLOR_ERROR)
             # Ansible prints this as JSON, in which several lines are unreadable.
             summary = textwrap.shorten(str(failure), 200)
             return {"changed": self.has_changed, "failed": True, "msg": summary}
@@ -57,6 +60,10 @@ class ActionModule(ActionBase):
 
     def say(self, text: str) -> None:
         self._display.display(text)
+
+    def say_last(self, text: str) -> None:
+        if not EPILOGUE.add(text, None):
+            self.say(text)
 
     def option(self, name: str, default: Any = None) -> Any:
         return self._templar.template(self._variables[name]) if name in self._variables else default

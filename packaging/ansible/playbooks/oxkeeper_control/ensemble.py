@@ -167,7 +167,7 @@ class Ensemble:
 
     def show_closing_warnings(self) -> None:
         for warning, hosts in self._closing_warnings.items():
-            self.site.say(attribute(", ".join(sorted(hosts)), f"warning: {warning}"))
+            self.site.say_last(attribute(", ".join(sorted(hosts)), f"warning: {warning}"))
 
     def claim(self, host: str) -> Reply:
         reply = self.call("claim", host, {"LIVE_RUNS": " ".join(ansible_processes())})

@@ -37,7 +37,7 @@ def run_procedure(name: str, site: Site) -> None:
     if not site.has_changed:
         site.say("Nothing changed.")
     for line in conclusion:
-        site.say(line)
+        site.say_last(line)
 
 
 def run_claimed(name: str, site: Site, cleanup: ExitStack) -> list[str]:

@@ -25,6 +25,9 @@ class Site(Protocol):
 
     def say(self, text: str) -> None: ...
 
+    def say_last(self, text: str) -> None:
+        """Prints the text after Ansible's recap, where the operator looks first."""
+
     def option(self, name: str, default: Any = None) -> Any: ...
 
     def host_option(self, host: str, name: str, default: Any = None) -> Any: ...
