@@ -41,6 +41,18 @@ class Clients(PlanLab):
         self.play("apply")
         self.assertIn(plan, self.said)
 
+    def test_a_denied_network_is_judged_by_the_clients_of_all_members(self):
+        def deny(host, address):
+            denied = {"network": "192.0.2.0/28", "address": address}
+            host.write("findings", json.dumps({"kind": "hit", "keys": ["access.deny.x"], "text": "covers", "denied": denied}))
+
+        deny(self.zk1, "192.0.2.1")
+        deny(self.zk2, "192.0.2.1")
+        self.shows_plan("covers", "apply")
+        deny(self.zk3, "192.0.2.2")
+        self.refuses("access.deny.x covers 192.0.2.0/28, with connected clients at 192.0.2.1, 192.0.2.2", "apply")
+        self.assertEqual(self.events(), "")
+
     def test_a_client_of_the_last_member_protects_the_first(self):
         self.find(self.zk2, refusal="a host has 24 connections")
         for options in ({"check": True}, {"force": True, "allow_revert": True}, {"only": "zk1" + DOMAIN}):

@@ -62,6 +62,9 @@ class MemberPlan:
             report = json.loads(b64decode(reply.get("comparison")) or b'{"changes": [], "findings": []}')
             self._changes = [(printable(change["key"]), printable(change["summary"])) for change in report["changes"]]
             self._findings = [(finding["kind"], printable(finding["text"])) for finding in report["findings"]]
+            denials = (finding for finding in report["findings"] if "denied" in finding)
+            # The key and the network of a deny rule, with the only address in it at which this member has clients.
+            self.denied = {(denial["keys"][0], denial["denied"]["network"]): denial["denied"]["address"] for denial in denials}
             self.needs_trial = bool(report.get("needs_trial"))
         except (ValueError, KeyError, TypeError) as error:
             raise Failure(f"{self.host}: The result of oxkeeper check --changes-to cannot be read: {error!r}") from None
@@ -98,9 +101,21 @@ class Plan:
         if moves := attribute_each((member.host, member.port_move()) for member in self._members):
             reasons += [*moves, NEW_PORT, self._port_remedy()]
         else:
-            reasons += self._judge(self._findings("refusal"), "oxkeeper_allow_lockout", LOCKOUT)
+            reasons += self._judge(self._findings("refusal") + self._wide_denials(), "oxkeeper_allow_lockout", LOCKOUT)
         if reasons:
             raise Failure("\n".join(reasons))
+
+    def _wide_denials(self) -> list[str]:
+        """A member refuses a network only if it has clients at several of its addresses by itself."""
+        addresses: dict[tuple[str, str], set[str]] = {}
+        for member in self._members:
+            for rule, address in member.denied.items():
+                addresses.setdefault(rule, set()).add(address)
+        return [
+            printable(f"{key} covers {network}, with connected clients at {', '.join(sorted(hit))}; list those that are meant")
+            for (key, network), hit in addresses.items()
+            if len(hit) > 1
+        ]
 
     def _port_remedy(self) -> str:
         moving = [member for member in self._members if member.port_move()]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::finding::{FindingKind, MAX_LISTED, PlanFinding};
+use super::finding::{DeniedAddress, FindingKind, MAX_LISTED, PlanFinding};
 use crate::auth::is_in_network;
 use crate::config::Settings;
 use crate::config::selector::Selector;
@@ -77,6 +77,9 @@ pub(super) fn judge_networks(old: &Settings, new: &Settings, groups: &[&SessionG
     let judge = |(key, network): (String, Option<String>)| {
         let all = groups.iter().map(|group| group.client.address);
         let hit: BTreeSet<IpAddr> = all.filter(|address| covers(network.as_deref(), *address)).collect();
+        if let [&address] = Vec::from_iter(&hit)[..] {
+            return note_single_address(key, network, address);
+        }
         let listed: Vec<String> = hit.iter().take(MAX_LISTED).map(ToString::to_string).collect();
         let text = format!(
             "{key} covers a network with connected clients at {} addresses ({}); list the addresses that are meant",
@@ -86,4 +89,12 @@ pub(super) fn judge_networks(old: &Settings, new: &Settings, groups: &[&SessionG
         (hit.len() > 1).then(|| PlanFinding::new(FindingKind::Refusal, vec![key], text))
     };
     new_networks(old, new).into_iter().filter_map(judge).collect()
+}
+
+fn note_single_address(key: String, network: Option<String>, address: IpAddr) -> Option<PlanFinding> {
+    let network = network.filter(|network| network.contains('/'))?;
+    let text =
+        format!("{key} covers the network {network}, in which this member has clients only at {address}");
+    let denied = Some(DeniedAddress { network, address });
+    Some(PlanFinding { denied, ..PlanFinding::new(FindingKind::Hit, vec![key], text) })
 }

@@ -1,6 +1,7 @@
 //! What a comparison has found out about a change.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use serde::Serialize;
 
@@ -38,11 +39,20 @@ pub(super) struct PlanFinding {
     /// Whether it only says that something is unknown which a trial will show.
     #[serde(skip)]
     pub is_shown_by_trial: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub denied: Option<DeniedAddress>,
+}
+
+/// The only address of a denied network at which this member has clients. Other members may have clients at others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct DeniedAddress {
+    pub network: String,
+    pub address: IpAddr,
 }
 
 impl PlanFinding {
     pub(super) fn new(kind: FindingKind, keys: Vec<String>, text: impl Into<String>) -> PlanFinding {
-        PlanFinding { kind, keys, text: text.into(), is_shown_by_trial: false }
+        PlanFinding { kind, keys, text: text.into(), is_shown_by_trial: false, denied: None }
     }
 
     /// Reports that `subject` was not checked for `keys`.

@@ -382,6 +382,10 @@ fn a_deny_rule_is_refused_only_if_it_covers_a_member_or_several_hosts_of_a_netwo
         &plan("", "access.deny.x=ip:192.0.2.0/28"),
         &["refused: access.deny.x covers a network", "at 3 addresses"],
     );
+    assert_has(
+        &plan("", "access.deny.x=ip:192.0.2.0/31"),
+        &[r#""denied":{"network":"192.0.2.0/31","address":"192.0.2.1"}"#],
+    );
     for rule in ["ip:192.0.2.0/31", "ip:192.0.2.1, ip:192.0.2.2", "sasl:*"] {
         let said = plan("access.deny.x=ip:192.0.2.102", &format!("access.deny.x=ip:192.0.2.102, {rule}"));
         assert_has(&said, &["\"refused\":false,\"needs_trial\":false"]);
