@@ -36,7 +36,12 @@ pub(super) fn changes_tls(old: &Settings, new: &Settings) -> bool {
     };
     let without_paths = |settings: &Settings| {
         let mut side = settings.tls.client.clone();
-        for store in [&mut side.key_store, &mut side.trust_store, &mut side.server_trust_store] {
+        for store in [
+            &mut side.key_store,
+            &mut side.trust_store,
+            &mut side.client_key_store,
+            &mut side.server_trust_store,
+        ] {
             store.location = None;
             store.password_path = None;
         }

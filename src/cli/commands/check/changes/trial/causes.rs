@@ -57,8 +57,7 @@ const KEYS: [(Topic, &str); 11] = [
 ];
 
 /// Keys that begin like those of a topic, but that decide no refusal that is counted.
-const EXCEPTIONS: &str =
-    "ssl.quorum. jaas.Quorum jaas.Client kerberos.keytab.maxAgeDays jute.maxbuffer.extrasize";
+const EXCEPTIONS: &str = "ssl.quorum. ssl.client.keyStore. jaas.Quorum jaas.Client kerberos.keytab.maxAgeDays jute.maxbuffer.extrasize";
 
 fn begins_with_any(key: &str, beginnings: &str) -> bool {
     beginnings.split_whitespace().any(|beginning| key.starts_with(beginning))
@@ -165,7 +164,7 @@ impl SettingsChange {
         // Another path or password of a store changes no handshake, and the plan has verified the clients' chains.
         let is_setting = |key: &String| {
             topics_of(key).any(|topic| topic == Topic::Tls)
-                && !begins_with_any(key, "ssl.keyStore. ssl.trustStore. ssl.crl")
+                && !begins_with_any(key, "ssl.keyStore. ssl.trustStore. ssl.server.trustStore. ssl.crl")
         };
         let chains =
             [&self.old_credentials, &self.new_credentials].map(|own| own.client.chain.issuer_and_names());

@@ -104,7 +104,9 @@ fn keep_lines(
         .collect();
     let reason = |key: &str| {
         let is_store = |(prefix, _): &(&str, &Stores)| {
-            ["keyStore.", "trustStore."].iter().any(|store| key.starts_with(&format!("{prefix}{store}")))
+            ["keyStore.", "trustStore.", "server.trustStore."]
+                .iter()
+                .any(|store| key.starts_with(&format!("{prefix}{store}")))
         };
         match key {
             _ if key.starts_with("access.deny.") || denied_groups.contains(key) => Some("it denies clients"),

@@ -171,6 +171,19 @@ fn sizes_count_and_the_targets_of_denials_and_rates_do_not() {
 }
 
 #[test]
+fn only_a_setting_that_changes_the_handshake_moves_clients() {
+    let port = "secureClientPort=2281\nssl.keyStore.location=/none.jks\nssl.clientAuth=none";
+    let moves = |line: &str| {
+        Site::changed(port, &format!("{port}\n{line}"), &before(Vec::new())).judge(&after(Vec::new())).moves
+    };
+    assert_eq!(moves("ssl.enabledProtocols=TLSv1.3"), Moves::All);
+    assert_eq!(moves("ssl.enabledProtocols=TLSv1.3\nsuperUser=ann"), Moves::WithoutLogins);
+    for store in ["keyStore", "trustStore", "client.keyStore", "server.trustStore"] {
+        assert_eq!(moves(&format!("ssl.{store}.password=other")), Moves::None, "{store}");
+    }
+}
+
+#[test]
 fn a_table_that_has_overflowed_is_no_evidence() {
     let rm = || client("sasl:rm", None);
     let elsewhere = Activity { lost_refusal_ms: BEFORE, ..before(vec![lasting(rm())]) };
