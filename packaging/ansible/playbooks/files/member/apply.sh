@@ -36,6 +36,9 @@ installer() {
 
 run_installer() { installer "$@" > "$folder/installed"; }
 
+# This line is a documented result of install.sh, and the only one that a script which the operator has edited is sure to print.
+installer_needs_restart() { grep -q '^Restart needed' "$folder/installed"; }
+
 is_timer_wrong() {
     case $BACKUPS in
         true) ! systemctl is-enabled --quiet $TIMER 2> /dev/null || ! systemctl is-active --quiet $TIMER ;;
@@ -73,7 +76,7 @@ find_need() {
     fi
     if ! is_running; then
         need=start
-    elif [[ $required = *restart* ]] || grep -q '^Restart needed' "$folder/installed"; then
+    elif [[ $required = *restart* ]] || installer_needs_restart; then
         need=restart
     elif [[ $required = *reload* ]] || grep -q '^would change' "$folder/installed"; then
         need=reload

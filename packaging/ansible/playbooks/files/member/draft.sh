@@ -111,7 +111,7 @@ discard_previous_keytab() {
 # applies another mapping.
 test_ids() {
     local report status unchecked="It was not checked whether clients keep their ids"
-    grep -q '^Restart needed' "$folder/installed" && has_server_lines || return 0
+    installer_needs_restart && has_server_lines || return 0
     if ! write_draft; then
         [ "$(setting has_sasl_ids)" != true ] || warn_at_end "$unchecked, because $NO_DRAFT."
         return 0
@@ -149,6 +149,6 @@ compare_with_clients() {
 reply_ports() {
     [[ $SERVERS = *' '* && $SERVERS != *';'* ]] && is_serving || return 0
     reply ports "$(setting ports)"
-    grep -q '^Restart needed' "$folder/installed" && write_draft || return 0
+    installer_needs_restart && write_draft || return 0
     reply new_ports "$(values_in "$(draft_settings)" ports)"
 }

@@ -83,7 +83,7 @@ take_back() {
     keep_for_trial
     [ -d "$TRIAL/files" ] || { end_trial; return; }
     prepare_rollback && run_installer --dry-run --undo "$TRIAL/files" || exit 1
-    if ! is_running || grep -q '^Restart needed' "$folder/installed" || grep -qsx restart "$PENDING/need"; then
+    if ! is_running || installer_needs_restart || grep -qsx restart "$PENDING/need"; then
         need=restart
         require_safe_stop
     fi
