@@ -2,7 +2,7 @@
 
 use super::last_copy::LeaderRefusal;
 use crate::peer_proto::PeerState;
-use crate::replica::{BadProposal, CannotPropose, Divergence};
+use crate::replica::{BadProposal, CannotPropose, Divergence, LOST_CONTACT};
 use crate::types::{Generation, ServerId};
 use crate::zab::leader::{QuorumLoss, StepDownReason};
 use crate::zab::learner::LeaveReason;
@@ -92,6 +92,18 @@ pub enum RoleEnd {
 }
 
 impl RoleEnd {
+    /// Returns the cause that the history of a session gives for the loss of its connection.
+    pub(super) fn for_clients(&self) -> &'static str {
+        match self {
+            RoleEnd::Stopping => "the server is shutting down",
+            RoleEnd::DiskFull => "this server's disk is full",
+            RoleEnd::DiskStalled | RoleEnd::DiskBacklog => "this server's disk is not responding",
+            RoleEnd::StorageFailed | RoleEnd::DiskError(_) => "this server's storage has failed",
+            RoleEnd::Reconfigured | RoleEnd::Promoted(_) => "an operator has changed the ensemble's voters",
+            _ => LOST_CONTACT,
+        }
+    }
+
     /// Returns whether the role's peers were silent for all of `syncLimit`.
     pub(super) fn is_sync_timeout(&self) -> bool {
         matches!(

@@ -94,6 +94,7 @@ pub(crate) use lease::Contact;
 pub use machine::Replica;
 pub(crate) use machine::{BadProposal, CannotPropose};
 pub use memory_guard::MemoryGuard;
+pub(crate) use observe::LOST_CONTACT;
 pub use observe::{AppliedStats, HoldEvent, RoundStats, SessionEnded, TimedWork};
 pub use observe::{Event, NoopObserver, Observe, SessionEvent};
 pub use read::listing::prepare;

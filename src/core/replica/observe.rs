@@ -17,6 +17,10 @@ use crate::types::{Id, Instant, ServerId, ServerRole, SessionEnd, SessionId, Zxi
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Why a member closes its connections if its role ends unexpectedly.
+pub(crate) const LOST_CONTACT: &str =
+    "this server has lost contact with its leader or with a quorum of followers";
+
 /// An event for [`Observe::note`].
 #[derive(Debug)]
 pub enum Event<'a> {

@@ -114,6 +114,27 @@ fn an_election_and_a_missing_member_are_shown_and_records_survive_a_restart() {
 }
 
 #[test]
+fn a_planned_stop_is_not_reported_as_a_lost_quorum() {
+    let mut plan = Plan::of(&[Kind::Oxkeeper; 3]);
+    plan.lines.push(format!("DigestAuthenticationProvider.superDigest={}", digest("super:secret")));
+    let mut group = Group::start(&plan).expect("an ensemble");
+    for path in ["/follower", "/leader"] {
+        let id = if path == "/leader" { group.leader(SETTLE) } else { group.follower() }.expect("a member");
+        let _holder = holder(group.member(id).port(), path, 6000);
+        group.member(id).stop();
+        group.join(id).expect("restarted");
+        let servers = group.addresses().join(",");
+        let session = || online(path, &servers, "super:secret").1["sessions"][0].clone();
+        eventually("the session expires", || session()["ended"].is_string());
+        let detail = session()["detail"].to_string();
+        assert!(
+            detail.contains("the server is shutting down") && !detail.contains("lost contact"),
+            "{detail}"
+        );
+    }
+}
+
+#[test]
 fn roles_acls_and_policies_restrict_the_history() {
     let spec = Spec::new()
         .cfg(&format!("admin.auth.read.1=digest:{}", digest("bob:pw")))

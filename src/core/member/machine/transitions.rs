@@ -110,15 +110,15 @@ impl Member {
         // longer exist.
         cx.election.resign();
         // Decide what happens to the client connections: `hold` keeps them open through the election, and
-        // `start_looking` closes them. If the replica is still holding them from an earlier role, this role
+        // `leave_service` closes them. If the replica is still holding them from an earlier role, this role
         // never served, and the original deadlines continue to apply.
         match holdable_epoch {
             _ if !cause.allows_hold() || is_stuck || cx.replica.divergence().is_some() => {
-                cx.replica.start_looking(now)
+                cx.replica.leave_service(cause.for_clients(), now)
             }
             _ if cx.replica.is_holding() => cx.replica.keep_holding(),
             Some(epoch) => cx.replica.hold(epoch, cx.config.election_hold, now),
-            None => cx.replica.start_looking(now),
+            None => cx.replica.leave_service(cause.for_clients(), now),
         }
         cx.history.role_ended();
         // A member with a diverged tree abstains until its tree has been replaced. The evidence is saved for
@@ -150,7 +150,8 @@ impl Member {
             electing.withdraw(cause.clone(), &mut self.cx);
         }
         if !had_withdrawn {
-            self.cx.replica.start_looking(now);
+            let why = if self.cx.transfer.is_stopping() { &RoleEnd::Stopping } else { &cause };
+            self.cx.replica.leave_service(why.for_clients(), now);
             self.flush_delayed_inputs(delayed_inputs, now);
             self.cx.report_no_leader(ServerRole::Stopped, cause);
         }

@@ -32,7 +32,7 @@ use crate::disk::Durable;
 use crate::proto::OpCode;
 use crate::replica::conn::{Conn, ConnPhase};
 use crate::replica::input::Input;
-use crate::replica::observe::{Event, HoldEvent};
+use crate::replica::observe::{Event, HoldEvent, LOST_CONTACT};
 use crate::replica::propose::Deferred;
 use crate::replica::request::Request;
 use crate::replica::role::{LearnerState, QueuedRequest, RoleState};
@@ -93,11 +93,7 @@ impl Replica {
         self.role = RoleState::Learning(learner);
 
         let mut parts = self.parts(now);
-        session::disconnect_unestablished(
-            &mut parts.cx,
-            history_end,
-            "this server has lost contact with its leader or with a quorum of followers",
-        );
+        session::disconnect_unestablished(&mut parts.cx, history_end, LOST_CONTACT);
         // A partly admitted request was never proposed. It arrived before the deferred inputs, so it must
         // enter the hold before them.
         if let Some(request) = parts.write_queue.suspend_open(&mut parts.cx) {

@@ -15,6 +15,7 @@ use crate::peer_proto::DoubtList;
 use crate::replica::digest_state::{DigestState, TreeCheck};
 use crate::replica::input::RecoveredDatabase;
 use crate::replica::lease::Connectivity;
+use crate::replica::observe::LOST_CONTACT;
 use crate::replica::role::{LeaderState, LearnerState, RoleState};
 use crate::replica::session::Expirer;
 use crate::replica::store::Store;
@@ -117,7 +118,11 @@ impl Replica {
     /// Ends the current role or hold and closes every connection, as ZooKeeper does when it enters the
     /// LOOKING state. Unapplied transactions stay in the pipeline for [`Replica::fast_forward`].
     pub(crate) fn start_looking(&mut self, now: Now) {
-        let why = "this server has lost contact with its leader or with a quorum of followers";
+        self.leave_service(LOST_CONTACT, now);
+    }
+
+    /// Does the work of [`Replica::start_looking`]. `why` is recorded in the history of each closed connection.
+    pub(crate) fn leave_service(&mut self, why: &'static str, now: Now) {
         self.close_held(why, now);
         self.hold = None;
         self.stop_serving(why, now);

@@ -39,6 +39,8 @@ impl CloseLog {
     #[inline]
     pub(super) fn report(&self, metrics: &Metrics, conn: &Conn, why: &CloseReason) {
         match why.severity() {
+            // Otherwise the history would blame the client for a planned stop.
+            Severity::Routine if matches!(why, CloseReason::Shutdown) => conn.set_close_cause(why),
             Severity::Routine => {}
             severity => self.report_notable(metrics, conn, why, severity),
         }
