@@ -5,6 +5,7 @@
 
 mod leases;
 mod member;
+mod member_name;
 pub(super) mod own;
 mod problems;
 mod protections;
@@ -58,8 +59,8 @@ pub(crate) struct StatusArgs {
     #[arg(long)]
     ensemble: bool,
     /// Exit with status 0 only if it is safe to stop this member now; implies --ensemble
-    #[arg(long, value_name = "ID")]
-    safe_to_stop: Option<u64>,
+    #[arg(long, value_name = "ID_OR_HOST")]
+    safe_to_stop: Option<String>,
     /// Do not count it as a problem that this member, which is being added, is not serving yet; implies --ensemble
     #[arg(long, value_name = "ID")]
     adding: Option<u64>,
@@ -87,7 +88,7 @@ pub(crate) fn run(args: &StatusArgs) -> ExitStatus {
     let named = args.config.as_ref().or(args.file.as_ref()).cloned();
     let config = named.or_else(|| args.connection.default_config());
     let timeout = Duration::from_secs(args.timeout);
-    let names_members = args.safe_to_stop.or(args.adding).is_some() || !args.member.is_empty();
+    let names_members = args.safe_to_stop.is_some() || args.adding.is_some() || !args.member.is_empty();
     // A profile describes an ensemble, not one server.
     let uses_profile = config.is_none() && args.connection.server.is_none();
     if !(args.ensemble || args.json || names_members || uses_profile) {
@@ -104,7 +105,10 @@ pub(crate) fn run(args: &StatusArgs) -> ExitStatus {
         .and_then(|connection| survey::run(&connection, &request))
         .map_err(|error| error.to_string())
         .and_then(|survey| {
-            EnsembleHealth::new(&survey, args.safe_to_stop).map_err(|error| error.to_string())
+            let to_stop =
+                args.safe_to_stop.as_ref().map(|name| member_name::member_id(name, &survey.ensemble));
+            let to_stop = to_stop.transpose().map_err(|error| error.to_string())?;
+            EnsembleHealth::new(&survey, to_stop).map_err(|error| error.to_string())
         });
     match report {
         Ok(mut report) => {
