@@ -128,7 +128,7 @@ print_transfer() {
         echo "Transfer the leadership:"
         echo "  oxkeeper transfer --config \$(demo leader config)"
     else
-        echo "Transfer the leadership through the console (oxkeeper transfer needs root and the rescue socket):"
+        echo "Transfer the leadership through the console:"
         echo "  curl -K $shown/curlrc -X POST \"\$(demo leader console)/console/transfer?to=\$(demo follower id)\""
     fi
 }

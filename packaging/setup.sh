@@ -118,6 +118,7 @@ lacking_for_tests() {
     has man                                      || pick man-db man-db
     if [ $FAMILY = debian ]; then
         has chromium                             || want chromium
+        has pk12util                             || want libnss3-tools
         has shellcheck                           || want shellcheck
         has ansible-lint                         || want ansible-core ansible-lint
         [ -x /usr/share/zookeeper/bin/zkCli.sh ] || want zookeeper

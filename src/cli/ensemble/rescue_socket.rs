@@ -36,6 +36,20 @@ pub(crate) struct SocketArgs {
 }
 
 impl SocketArgs {
+    pub(crate) fn config(&self) -> Option<PathBuf> {
+        self.config.clone()
+    }
+
+    pub(crate) fn is_named(&self) -> bool {
+        self.socket.is_some()
+    }
+
+    /// Returns whether `--config` sets a socket or, without that option, whether this host may have one.
+    pub(crate) fn is_configured(&self) -> bool {
+        // Only root can look into the socket's directory.
+        self.path().is_ok_and(|socket| self.config.is_some() || socket.try_exists().unwrap_or(true))
+    }
+
     fn path(&self) -> Result<PathBuf, RescueSocketError> {
         match (&self.socket, &self.config) {
             (Some(socket), _) => Ok(socket.clone()),

@@ -8,7 +8,7 @@
 //! * Every znode is visited once. Znodes whose ACL denies access are counted, so that the command can report
 //!   them.
 
-use super::connection::{ConnectionArgs, HEADING};
+use super::connection::{ConnectionArgs, ConnectionConfig, HEADING};
 use super::walking::{Walk, WalkOptions};
 use crate::backup::archive::{CopyThrottle, open, verify};
 use crate::backup::notices::announce_newest_archive;
@@ -91,19 +91,29 @@ impl TreeArgs {
         Ok(connection.open(&connection.connect_string())?)
     }
 
-    /// Returns the first of `candidates` that exists.
+    /// Returns how to reach the servers, unless the tree is read from files.
+    pub(crate) fn connection(&self, property: &[String]) -> Result<Option<ConnectionConfig>, CommandError> {
+        let is_live = self.archive.is_none() && !self.reads_directory();
+        Ok(is_live.then(|| self.connection.resolve(self.data.config.as_deref(), property)).transpose()?)
+    }
+
+    pub(crate) fn has_chroot(&self) -> bool {
+        self.connection.has_chroot()
+    }
+
+    /// Returns the first of `candidates` that exists. `connection` is the result of [`TreeArgs::connection`].
     ///
     /// # Errors
     ///
     /// Fails if the tree or the ACL of that znode cannot be read.
     pub(crate) fn first_existing<'p>(
         &self,
-        property: &[String],
+        connection: Option<&ConnectionConfig>,
         candidates: &[&'p str],
     ) -> Result<Option<ProtectedZnode<'p>>, CommandError> {
-        if self.archive.is_some() || self.reads_directory() {
+        let Some(connection) = connection else {
             let mut found = Vec::new();
-            self.visit(property, "/", &mut |seen| {
+            self.visit(&[], "/", &mut |seen| {
                 if let Some(rank) = candidates.iter().position(|path| *path == seen.path) {
                     let acl = seen.acl.to_vec();
                     found.push((
@@ -114,8 +124,8 @@ impl TreeArgs {
                 Ok(())
             })?;
             return Ok(found.into_iter().min_by_key(|(rank, _)| *rank).map(|(_, znode)| znode));
-        }
-        let session = self.session(property)?;
+        };
+        let session = connection.open(&connection.connect_string())?;
         let first =
             candidates.iter().copied().find_map(|path| match session.wait(session.client().get_acl(path)) {
                 Err(ClientError::Refused { code: Code::NoNode, .. }) => None,
@@ -164,6 +174,11 @@ impl TreeArgs {
         session.close();
         Ok(forbidden)
     }
+}
+
+/// Parses the value of an option that names a znode.
+pub(crate) fn parse_znode(text: &str) -> Result<String, path::PathError> {
+    path::validate(text).map(|()| text.to_owned())
 }
 
 /// Iterates over `znode` and its ancestors, up to the root.

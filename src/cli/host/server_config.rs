@@ -4,7 +4,7 @@
 //! that the report can show it.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::common::error::CommandError;
 use crate::config::jaas;
@@ -39,14 +39,35 @@ impl ServerConfig {
         property: &[String],
         krb5_conf: Option<PathBuf>,
     ) -> ServerConfig {
+        let loaded = ServerConfig::load(config.as_deref(), property);
+        ServerConfig::with_loaded(config, loaded, krb5_conf)
+    }
+
+    /// Like [`ServerConfig::new`], for a command that needs only the rules. They are the same for every member, so
+    /// this host needs neither a `myid` nor the JAAS file.
+    pub(crate) fn for_rules(config: Option<PathBuf>, property: &[String]) -> ServerConfig {
+        let mut loaded = ServerConfig::load(config.as_deref(), property);
+        let lacks_id = |settings: &mut Box<Settings>| {
+            settings.quorum.is_distributed() && settings.quorum.my_id.is_none()
+        };
+        let is_about_host =
+            |key: Option<&str>| matches!(key, Some("server" | "java.security.auth.login.config"));
+        if loaded.settings.is_none()
+            && loaded.findings.errors().all(|error| is_about_host(error.key.as_deref()))
+        {
+            loaded.settings = loaded.rejected_settings.take_if(lacks_id).map(|settings| *settings);
+        }
+        ServerConfig::with_loaded(config, loaded, None)
+    }
+
+    fn load(config: Option<&Path>, property: &[String]) -> LoadedConfig {
         // Without a `zoo.cfg`, only the properties matter. A dummy port and data directory are enough to form
         // a valid configuration.
-        let words = match &config {
-            Some(path) => vec![path.clone().into_os_string()],
+        let words = match config {
+            Some(path) => vec![path.into()],
             None => ["1", "/nonexistent"].map(OsString::from).to_vec(),
         };
-        let loaded = ConfigArgs { config: words, property: property.to_vec() }.load();
-        ServerConfig::with_loaded(config, loaded, krb5_conf)
+        ConfigArgs { config: words, property: property.to_vec() }.load()
     }
 
     pub(crate) fn with_loaded(

@@ -150,7 +150,7 @@ impl Providers {
     ///
     /// An entry matches the user's ID, as in ZooKeeper, or the full principal. ZooKeeper never offers both
     /// mechanisms, so an entry for a DIGEST-MD5 user is not extended to a principal with the same short name.
-    pub(crate) fn is_super_user(&self, login: &SaslLogin) -> bool {
+    pub fn is_super_user(&self, login: &SaslLogin) -> bool {
         let fits_mechanism =
             |entry| login.mechanism == Mechanism::DigestMd5 || !self.password_users.contains(entry);
         [&login.id, &login.principal]

@@ -21,6 +21,8 @@ pub struct TlsOffer {
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct TlsPeer {
     pub offer: TlsOffer,
+    /// The negotiated version, as it is encoded in the handshake.
+    pub version: Option<u16>,
     /// The DER encoding of its certificates, if it has sent any.
     pub chain: Vec<Vec<u8>>,
 }

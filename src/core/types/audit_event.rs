@@ -13,6 +13,8 @@
 
 use std::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
+
 use super::stages::StageTimes;
 use super::{Acl, CreateMode, Id, SessionId, Zxid};
 use crate::error::Code;
@@ -258,7 +260,8 @@ impl<'a> Decision<'a> {
 }
 
 /// A record read back from the audit log.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct ParsedAuditRecord {
     /// The time of the record, in RFC 3339 format and UTC.
     pub time: String,
@@ -266,21 +269,54 @@ pub struct ParsedAuditRecord {
     pub who: String,
     /// The client's address.
     pub address: String,
+    pub session: Option<String>,
     /// The name of the operation.
     pub operation: String,
+    /// The znode, or the first znodes of a multi that match the search.
+    pub paths: Vec<String>,
     /// `success`, `failure` or `invoked`.
     pub result: String,
     /// The zxid of the transaction. Only the `json` layout records it.
     pub zxid: Option<String>,
 }
 
-/// The audit records found for one znode.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ZnodeAuditRecords {
+/// Selects audit records. A record must match all filters that are set.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuditQuery {
+    /// A principal or its first component, a user name, the subject of a certificate, or an address.
+    pub identity: Option<String>,
+    pub path: Option<String>,
+    /// Whether the descendants of `path` are left out.
+    pub is_exact: bool,
+    pub since_ms: Option<i64>,
+    pub until_ms: Option<i64>,
+    /// The number of newest records to return.
+    pub limit: usize,
+    /// The number of bytes after which the search stops.
+    pub most_bytes: Option<u64>,
+}
+
+impl AuditQuery {
+    pub fn of_znode(path: &str, limit: usize) -> AuditQuery {
+        AuditQuery { path: Some(path.to_owned()), is_exact: true, limit, ..AuditQuery::default() }
+    }
+}
+
+/// The result of a search of one member's audit files.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuditRecords {
     /// The records, newest first.
     pub newest: Vec<ParsedAuditRecord>,
-    /// Whether the search stopped early, so that older records may exist.
+    /// Whether more records match than the limit allows.
     pub truncated: bool,
+    /// Whether the search gave up, so that older records may exist.
+    pub was_stopped: bool,
+    /// The time of the oldest record that was read.
+    pub oldest: Option<String>,
+    /// The ID to which the principal is mapped, if some records name only that. Other principals may share it.
+    pub shared_id: Option<String>,
 }
 
 #[cfg(test)]

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// is empty while the server is preparing the report.
 pub const LOAD_REPORT_PATH: &str = "/zookeeper/load-report";
 
+/// The schemes that name a client without a SASL login, in order of preference.
+pub const NAMED_SCHEMES: [&str; 2] = ["x509", "digest"];
+
 /// The first three fields are sums over the recent window. The others describe the present moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
@@ -87,12 +90,16 @@ impl LoadTable {
     }
 }
 
-/// The same load, grouped in four ways.
+/// The same load, grouped in several ways.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct LoadReport {
     /// Includes the load of rows that have been removed from the tables.
     pub total: Load,
     pub principals: LoadTable,
+    /// Like `principals`, but a client without a SASL login has its address as its name. The metrics use this table,
+    /// because a scrape needs no login, and must not learn the names of certificates and digest users.
+    #[serde(skip)]
+    pub logins: LoadTable,
     pub addresses: LoadTable,
     /// By the first component of the path. This reveals load that is spread over many of the `subtrees`.
     pub top_level: LoadTable,
@@ -104,6 +111,12 @@ impl LoadReport {
     pub fn record_client(&mut self, principal: &str, address: &str, load: &Load) {
         self.total.merge(load);
         self.principals.record(principal, load);
+        if NAMED_SCHEMES.iter().any(|scheme| principal.split_once(':').is_some_and(|(own, _)| own == *scheme))
+        {
+            self.logins.record(&["ip:", address].concat(), load);
+        } else {
+            self.logins.record(principal, load);
+        }
         self.addresses.record(address, load);
     }
 
@@ -117,14 +130,14 @@ impl LoadReport {
 
     pub fn merge(&mut self, other: &LoadReport) {
         self.total.merge(&other.total);
-        let others = [&other.principals, &other.addresses, &other.top_level, &other.subtrees];
+        let others = [&other.principals, &other.logins, &other.addresses, &other.top_level, &other.subtrees];
         for (table, other) in self.tables_mut().into_iter().zip(others) {
             other.0.iter().for_each(|(name, load)| table.record(name, load));
         }
     }
 
-    pub fn tables_mut(&mut self) -> [&mut LoadTable; 4] {
-        [&mut self.principals, &mut self.addresses, &mut self.top_level, &mut self.subtrees]
+    pub fn tables_mut(&mut self) -> [&mut LoadTable; 5] {
+        [&mut self.principals, &mut self.logins, &mut self.addresses, &mut self.top_level, &mut self.subtrees]
     }
 }
 

@@ -3,7 +3,7 @@
 //! A valid path starts with `/` and, unless it is the root, does not end with `/`. It has no empty, `.` or
 //! `..` components, and none of the characters that ZooKeeper forbids.
 
-/// A `getData` of a path with this prefix is a request of `oxkeeper history`.
+/// A `getData` of a path with this prefix is a request of a command, such as `oxkeeper history`.
 pub const HISTORY_PREFIX: &str = "/zookeeper/history-query/";
 
 /// The reason why a string is not a valid znode path.

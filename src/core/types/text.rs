@@ -93,6 +93,14 @@ pub fn shell_word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) { text.to_owned() } else { shell_quote(text) }
 }
 
+/// Returns whether `text` contains `part`, in any case.
+pub fn contains_ignoring_case(text: &str, part: &str) -> bool {
+    // Most text has no upper case, and then needs no copy.
+    text.contains(part)
+        || ((text.contains(char::is_uppercase) || part.contains(char::is_uppercase))
+            && text.to_lowercase().contains(&part.to_lowercase()))
+}
+
 /// Formats a count with its noun, such as "1 znode" or "2 znodes". The plural of `noun` must end in an added "s".
 pub fn counted(count: impl Display, noun: &str) -> String {
     let count = count.to_string();

@@ -7,7 +7,8 @@
 //!   between batches.
 //! * Closed connections are not listed.
 
-use super::{DATA, Watches};
+use super::table::mode;
+use super::{DATA, WatchKind, Watches};
 use crate::types::ConnId;
 
 /// One entry of a listing. In a listing by path, each path is followed by the connections that watch it. In a
@@ -50,7 +51,41 @@ pub(crate) struct ListedWatch {
     pub is_recursive: bool,
 }
 
+/// A watch as [`Watches::visit`] presents it.
+pub struct WatchRecord<'a> {
+    /// Unique among the present watches, and ascending within a scan.
+    pub number: u64,
+    pub conn: ConnId,
+    pub path: &'a str,
+    pub kind: WatchKind,
+}
+
 impl Watches {
+    /// Calls `visit` for each watch with up to `limit` record numbers from `first`. Returns whether there are more.
+    pub fn visit(&self, first: u32, limit: u32, visit: &mut impl FnMut(&WatchRecord<'_>)) -> bool {
+        let end = self.records_end().min(first.saturating_add(limit));
+        for record in first..end {
+            let mut present = |(conn, path, modes): (ConnId, &str, u8), mode: u8, kind: WatchKind| {
+                if modes & mode != 0 {
+                    visit(&WatchRecord { number: record as u64 * 4 + kind as u64, conn, path, kind });
+                }
+            };
+            // A persistent watch is in both tables.
+            let data = self.data.watch(&self.conns, record);
+            if let Some(watch) = data {
+                present(watch, mode::STANDARD, WatchKind::Data);
+            }
+            if let Some(watch) = self.child.watch(&self.conns, record) {
+                present(watch, mode::STANDARD, WatchKind::Child);
+            }
+            if let Some(watch) = data {
+                present(watch, mode::PERSISTENT, WatchKind::Persistent);
+                present(watch, mode::RECURSIVE, WatchKind::Recursive);
+            }
+        }
+        end < self.records_end()
+    }
+
     /// Appends the next batch of about `limit` entries to `out`. Returns whether there are more.
     pub(crate) fn list(&mut self, listing: &mut Listing, limit: usize, out: &mut Vec<ListingEntry>) -> bool {
         let enough = out.len() + limit;
@@ -77,7 +112,11 @@ impl Watches {
             .take(limit)
             .flat_map(|number| [self.data.watch(&self.conns, number), self.child.watch(&self.conns, number)])
             .flatten()
-            .map(|(conn, path, is_recursive)| ListedWatch { conn, path: path.into(), is_recursive });
+            .map(|(conn, path, modes)| ListedWatch {
+                conn,
+                path: path.into(),
+                is_recursive: modes & mode::RECURSIVE != 0,
+            });
         (first < end).then(|| watches.collect())
     }
 

@@ -21,7 +21,7 @@ mod table;
 mod tests;
 
 pub(crate) use listing::Listing;
-pub use listing::ListingEntry;
+pub use listing::{ListingEntry, WatchRecord};
 pub use table::WATCH_BYTES;
 
 use crate::proto::{EventKind, WatcherType};

@@ -281,10 +281,10 @@ impl WatchTable {
         (!living.is_empty()).then_some((&*path.text, living))
     }
 
-    /// Returns the connection and the path of the live watch with this record number, and whether it is recursive.
-    pub(super) fn watch(&self, conns: &Slab<Watcher>, number: u32) -> Option<(ConnId, &str, bool)> {
+    /// Returns the connection, the path and the modes of the live watch with this record number.
+    pub(super) fn watch(&self, conns: &Slab<Watcher>, number: u32) -> Option<(ConnId, &str, u8)> {
         let watch = self.watches.get(number).filter(|watch| conns[watch.conn].alive)?;
-        Some((conns[watch.conn].id, &*self.paths[watch.path].text, watch.modes.get() & mode::RECURSIVE != 0))
+        Some((conns[watch.conn].id, &*self.paths[watch.path].text, watch.modes.get()))
     }
 
     /// Returns an exclusive upper bound on the record numbers of watches.

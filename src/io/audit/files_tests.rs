@@ -3,6 +3,7 @@
 use super::super::verify::verify;
 use super::*;
 use crate::limits::DEFAULT_JUTE_MAX_BUFFER;
+use crate::types::audit_event::AuditQuery;
 use crate::types::{Acl, Id, perms};
 use std::fs;
 
@@ -201,8 +202,12 @@ fn write_as(folder: &Path, layout: Layout, address: Option<u8>, user: &str, coun
 
 /// Counts the records of `user` in all files. `write_as` gives each user a znode with the same name.
 fn records_of(folder: &Path, user: &str) -> usize {
-    let found =
-        crate::audit::records::of_znode_in_all_files(&folder.join("audit.log"), &format!("/{user}"), 1000);
+    let found = crate::audit::records::search(
+        &folder.join("audit.log"),
+        &AuditQuery::of_znode(&format!("/{user}"), 1000),
+        None,
+        &mut |_| true,
+    );
     found.expect("read").newest.len()
 }
 

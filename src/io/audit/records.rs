@@ -1,137 +1,309 @@
-//! Searches the audit files for the records of one znode. Used by `oxkeeper audit znode` and by the console.
+//! Searches the audit files by identity, path and time, for `oxkeeper audit` and for the console.
 //!
-//! The search skips lines that are not records and does not check the hash chain. Use `oxkeeper audit verify`
-//! for that.
+//! The search goes from the newest record to the oldest, so that it can stop as soon as it has found enough. It skips
+//! lines that are not records and does not check the hash chain. Use `oxkeeper audit verify` for that.
 
-use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
 use serde_json::Value;
 
-use super::chain::{ChainedLine, for_each_line};
+use super::chain::ChainedLine;
 use super::fields::RecordFields;
 use super::files::{kept_path, path_by_age};
 use super::layout::{Layout, escaped};
 use super::shorten;
-use crate::types::audit_event::{ParsedAuditRecord, ZnodeAuditRecords};
-use crate::types::java::iso8601_to_rfc3339;
+use crate::limits::AUDIT_LINE;
+use crate::types::audit_event::{AuditQuery, AuditRecords, ParsedAuditRecord};
+use crate::types::java::{iso8601_to_rfc3339, rfc3339};
+use crate::types::path::is_at_or_below;
 
-/// Number of bytes at the end of the audit files that the console searches for the records of one znode. This
-/// covers tens of thousands of records. Older records are not shown.
-const AUDIT_SEARCHED: u64 = 8 << 20;
+/// The bytes that a search reads before it asks whether to proceed.
+const BLOCK_BYTES: u64 = 256 << 10;
 
-/// Returns up to `most` records of `znode`, newest first. Only the most recent [`AUDIT_SEARCHED`] bytes of
-/// the audit files are searched.
+/// The distinct operations and paths that are shown for one multi.
+const MULTI_PARTS: usize = 4;
+
+/// Searches the current file `file`, then its rotated files, and then the kept files.
+///
+/// `mapped_id` is the ID to which the principal in the query is mapped. It finds the records that name no principal.
+/// `proceed` is called with the number of lines read so far, and stops the search by returning false.
 ///
 /// # Errors
 ///
 /// Fails if a file cannot be read.
-pub(crate) fn of_znode(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
-    RecordSearch::new(znode, most, AUDIT_SEARCHED).run(file)
+pub fn search(
+    file: &Path,
+    query: &AuditQuery,
+    mapped_id: Option<&str>,
+    proceed: &mut dyn FnMut(u64) -> bool,
+) -> io::Result<AuditRecords> {
+    let filter = RecordFilter::new(query, mapped_id);
+    let found = AuditRecords::default();
+    RecordSearch { query, filter, proceed, lines: 0, bytes: 0, inodes: Vec::new(), found }.run(file)
 }
 
-/// Returns up to `most` records of `znode`, newest first. It searches the current file `file`, then its
-/// rotated files, and then the kept files.
-///
-/// # Errors
-///
-/// Fails if a file cannot be read.
-pub fn of_znode_in_all_files(file: &Path, znode: &str, most: usize) -> io::Result<ZnodeAuditRecords> {
-    RecordSearch::new(znode, most, u64::MAX).run(file)
+struct RecordSearch<'a> {
+    query: &'a AuditQuery,
+    filter: RecordFilter<'a>,
+    proceed: &'a mut dyn FnMut(u64) -> bool,
+    lines: u64,
+    bytes: u64,
+    /// The files that have been searched. A rotation during the search gives them the name of the next one.
+    inodes: Vec<u64>,
+    found: AuditRecords,
 }
 
-/// The state of a search that goes through the files from newest to oldest.
-struct RecordSearch {
-    znode: PathSpellings,
-    most: usize,
-    /// The number of bytes that the search may still read.
-    budget: u64,
-    found: ZnodeAuditRecords,
-}
-
-impl RecordSearch {
-    fn new(znode: &str, most: usize, budget: u64) -> RecordSearch {
-        RecordSearch { znode: PathSpellings::new(znode), most, budget, found: ZnodeAuditRecords::default() }
+impl RecordSearch<'_> {
+    fn run(mut self, newest: &Path) -> io::Result<AuditRecords> {
+        self.search_chain(newest, newest)?;
+        // The kept files hold only some of the earlier records, so they do not extend the period that is covered.
+        let oldest = self.found.oldest.clone();
+        self.search_chain(&kept_path(newest), newest)?;
+        Ok(AuditRecords { oldest, ..self.found })
     }
 
-    fn run(mut self, newest: &Path) -> io::Result<ZnodeAuditRecords> {
-        for chain in [newest, &kept_path(newest)] {
-            for path in (0..).map(|age| path_by_age(chain, age)) {
-                match File::open(&path).and_then(|file| self.search(file)) {
-                    Ok(()) if self.found.truncated => return Ok(self.found),
-                    Ok(()) => {}
-                    // The first missing file marks the end of a chain. Only the current file must exist.
-                    Err(e) if e.kind() == ErrorKind::NotFound && path != newest => break,
-                    Err(e) => return Err(io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
-                }
+    fn search_chain(&mut self, chain: &Path, newest: &Path) -> io::Result<()> {
+        for path in (0..).map(|age| path_by_age(chain, age)) {
+            if self.found.truncated || self.found.was_stopped {
+                break;
+            }
+            match File::open(&path).and_then(|file| self.search(&file)) {
+                Ok(()) => {}
+                // The first missing file marks the end of a chain. Only the current file must exist.
+                Err(e) if e.kind() == ErrorKind::NotFound && path != newest => break,
+                Err(e) => return Err(io::Error::new(e.kind(), format!("{}: {e}", path.display()))),
             }
         }
-        Ok(self.found)
-    }
-
-    /// Searches one file, or only its end if the remaining budget does not cover all of it.
-    fn search(&mut self, mut file: File) -> io::Result<()> {
-        let size = file.metadata()?.len();
-        let length = size.min(self.budget);
-        self.budget -= length;
-        self.found.truncated |= length < size;
-        file.seek(SeekFrom::Start(size - length))?;
-        let room = self.most - self.found.newest.len();
-        // The file is read from oldest to newest record, so keep only the last `room` matches.
-        let mut matches = VecDeque::new();
-        for_each_line(file.take(length), |line| {
-            matches.extend(self.znode.record_in(line));
-            if matches.len() > room {
-                matches.pop_front();
-                self.found.truncated = true;
-            }
-            Ok(())
-        })?;
-        self.found.newest.extend(matches.into_iter().rev());
         Ok(())
     }
-}
 
-/// All the forms in which one znode path can appear in a record.
-struct PathSpellings {
-    /// The unescaped forms, for JSON records: the full path, which earlier releases recorded, and the
-    /// shortened path.
-    plain: [String; 2],
-    /// The escaped forms in the `java` layout: full, shortened, and as earlier releases escaped the path.
-    java: [String; 3],
-    /// The same three forms in the `mrs` layout.
-    mrs: [String; 3],
-    /// A prefix that all forms have in common. Lines that do not contain this prefix are skipped without
-    /// parsing their fields.
-    common_prefix: String,
-}
-
-impl PathSpellings {
-    fn new(path: &str) -> PathSpellings {
-        let plain = [path.to_owned(), shorten::path(path).into_owned()];
-        let spelled = |separator| {
-            [escaped(&plain[0], separator), escaped(&plain[1], separator), legacy_escaped(path, separator)]
-        };
-        let is_never_escaped = |c: &char| c.is_ascii_alphanumeric() || "/._-".contains(*c);
-        let start = path.chars().take_while(is_never_escaped).take(200).collect();
-        PathSpellings { java: spelled('\t'), mrs: spelled('?'), plain, common_prefix: start }
+    fn search(&mut self, file: &File) -> io::Result<()> {
+        let metadata = file.metadata()?;
+        if self.inodes.contains(&metadata.ino()) {
+            return Ok(());
+        }
+        self.inodes.push(metadata.ino());
+        // Of a file that was last written before the period, one block is enough to learn how far the records go back.
+        let is_before_period = self.query.since_ms.is_some_and(|since| metadata.mtime() + 1 < since / 1000);
+        let mut end = metadata.len();
+        // The part of a line that begins in an earlier block.
+        let mut rest = Vec::new();
+        while end > 0 && !self.found.truncated {
+            if self.query.most_bytes.is_some_and(|most| self.bytes >= most) || !(self.proceed)(self.lines) {
+                self.found.was_stopped = true;
+                break;
+            }
+            let start = end.saturating_sub(BLOCK_BYTES.max(rest.len() as u64));
+            let mut block = vec![0; (end - start) as usize];
+            file.read_exact_at(&mut block, start)?;
+            self.bytes += end - start;
+            block.append(&mut rest);
+            let whole = if start == 0 { Some(0) } else { block.iter().position(|byte| *byte == b'\n') };
+            let (partial, lines) = block.split_at(whole.unwrap_or(block.len()));
+            self.search_lines(&String::from_utf8_lossy(lines));
+            if partial.len() <= AUDIT_LINE {
+                rest = partial.to_vec();
+            }
+            end = if is_before_period { 0 } else { start };
+        }
+        Ok(())
     }
 
-    /// Returns the record in `line` if it concerns this znode.
-    fn record_in(&self, line: &[u8]) -> Option<ParsedAuditRecord> {
-        let record = ChainedLine::parse(line)?.record;
-        if !record.contains(&self.common_prefix) {
+    fn search_lines(&mut self, text: &str) {
+        self.lines += text.matches('\n').count() as u64;
+        let first = text.split('\n').find_map(|line| time_of(ChainedLine::parse(line.as_bytes())?.record));
+        self.found.oldest =
+            first.map(|time| escaped(&time, '\t')).into_iter().chain(self.found.oldest.take()).min();
+        if !self.filter.may_match(text) {
+            return;
+        }
+        for (record, naming) in text.rsplit('\n').filter_map(|line| self.filter.record_in(line)) {
+            if self.found.newest.len() == self.query.limit {
+                self.found.truncated = true;
+                return;
+            }
+            if naming == Naming::ByMappedId {
+                self.found.shared_id = self.filter.mapped_id.map(str::to_owned);
+            }
+            self.found.newest.push(record);
+        }
+    }
+}
+
+fn time_of(record: &str) -> Option<String> {
+    Some(iso8601_to_rfc3339(&RecordFields::of(record).time()?))
+}
+
+/// The fields of a record, as its layout spells them. Missing ones are empty.
+struct Fields<'a> {
+    layout: Layout,
+    value: &'a dyn Fn(&str) -> &'a str,
+    /// The operation and the path of each part of a multi.
+    parts: Vec<(&'a str, &'a str)>,
+}
+
+/// How a record names the identity that is searched for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Naming {
+    Directly,
+    ByMappedId,
+}
+
+struct RecordFilter<'a> {
+    query: &'a AuditQuery,
+    /// The identity without its scheme, which the records leave out.
+    name: Option<&'a str>,
+    mapped_id: Option<&'a str>,
+    /// The forms in which the path can appear in the layouts `java`, `mrs` and `json`.
+    paths: Option<[Vec<String>; 3]>,
+    /// Text without one of the names' beginnings, or without that of the path, is skipped without parsing it.
+    name_starts: Vec<&'a str>,
+    path_start: &'a str,
+    since: Option<String>,
+    until: Option<String>,
+}
+
+impl<'a> RecordFilter<'a> {
+    fn new(query: &'a AuditQuery, mapped_id: Option<&'a str>) -> RecordFilter<'a> {
+        let name = query.identity.as_deref().map(without_scheme);
+        RecordFilter {
+            query,
+            name,
+            mapped_id,
+            paths: query.path.as_deref().map(spellings),
+            name_starts: name.into_iter().chain(mapped_id).map(unescaped_start).collect(),
+            path_start: query.path.as_deref().map_or("", unescaped_start),
+            since: query.since_ms.map(rfc3339),
+            until: query.until_ms.map(rfc3339),
+        }
+    }
+
+    fn may_match(&self, text: &str) -> bool {
+        text.contains(self.path_start)
+            && (self.name.is_none() || self.name_starts.iter().any(|start| text.contains(start)))
+    }
+
+    fn record_in(&self, line: &str) -> Option<(ParsedAuditRecord, Naming)> {
+        if !self.may_match(line) {
             return None;
         }
-        let fields = RecordFields::of(record);
-        match fields.layout() {
-            Layout::Java => text_record(fields, &self.java),
-            Layout::Mrs => text_record(fields, &self.mrs),
-            Layout::Json => json_record(record, &self.plain),
+        let record = ChainedLine::parse(line.as_bytes())?.record;
+        let time = time_of(record)?;
+        if self.since.as_ref().is_some_and(|since| time < *since)
+            || self.until.as_ref().is_some_and(|until| time > *until)
+        {
+            return None;
         }
+        let text = RecordFields::of(record);
+        if text.layout() != Layout::Json {
+            let parts =
+                text.pairs().filter(|(key, _)| *key == "part").filter_map(|(_, part)| part.split_once(' '));
+            let value = |key: &str| text.value(key).unwrap_or_default();
+            return self
+                .select(&time, &Fields { layout: text.layout(), value: &value, parts: parts.collect() });
+        }
+        // Removing the `chain` field also removed the closing brace, so add it back.
+        let json: Value = serde_json::from_str(&format!("{record}}}")).ok()?;
+        let parts = json["parts"].as_array().into_iter().flatten();
+        let parts = parts.filter_map(|part| part["operation"].as_str().zip(part["znode"].as_str()));
+        let value = |key: &str| json[key].as_str().unwrap_or_default();
+        self.select(&time, &Fields { layout: Layout::Json, value: &value, parts: parts.collect() })
     }
+
+    /// Returns the record if it matches. Every value is escaped, even though the server escaped it when writing,
+    /// because the file may have been modified since.
+    fn select(&self, time: &str, fields: &Fields<'_>) -> Option<(ParsedAuditRecord, Naming)> {
+        let value = fields.value;
+        let naming = self.naming(fields)?;
+        let mut requested = Vec::new();
+        let mut paths = Vec::new();
+        let own =
+            (if value("request").is_empty() { value("command") } else { value("request") }, value("znode"));
+        for (operation, path) in std::iter::once(own).chain(fields.parts.iter().copied()) {
+            if self.is_wanted(path, fields.layout) {
+                add_distinct(&mut requested, operation);
+                add_distinct(&mut paths, path);
+            }
+        }
+        if self.paths.is_some() && paths.is_empty() {
+            return None;
+        }
+        let operation = match requested.as_slice() {
+            [] => value("operation").to_owned(),
+            _ => format!("{} ({})", value("operation"), requested.join(", ")),
+        };
+        let has_principal = fields.layout == Layout::Json && !value("principal").is_empty();
+        let who = if has_principal || value("user").is_empty() { value("principal") } else { value("user") };
+        let printable = |text: &str| escaped(text, '\t');
+        let optional = |text: &str| (!text.is_empty()).then(|| printable(text));
+        let record = ParsedAuditRecord {
+            time: printable(time),
+            who: printable(who),
+            address: printable(value("ip")),
+            session: optional(value("session")),
+            operation: printable(&operation),
+            paths: paths.into_iter().map(printable).collect(),
+            result: printable(value("result")),
+            zxid: optional(value("zxid")).filter(|_| fields.layout == Layout::Json),
+        };
+        Some((record, naming))
+    }
+
+    fn is_wanted(&self, path: &str, layout: Layout) -> bool {
+        let Some(spellings) = &self.paths else { return true };
+        let matches =
+            |wanted: &String| if self.query.is_exact { path == wanted } else { is_at_or_below(path, wanted) };
+        !path.is_empty() && spellings[layout as usize].iter().any(matches)
+    }
+
+    /// A name without a host and a realm also matches every principal that begins with it.
+    fn naming(&self, fields: &Fields<'_>) -> Option<Naming> {
+        let Some(name) = self.name else { return Some(Naming::Directly) };
+        let spelled = |name: &str| match fields.layout {
+            Layout::Java => escaped(name, '\t'),
+            Layout::Mrs => escaped(name, '?'),
+            Layout::Json => name.to_owned(),
+        };
+        let principal = (fields.value)("principal");
+        let users = (fields.value)("user");
+        // The subject of a certificate contains commas itself, so the list cannot be split for this comparison.
+        let lists = |name: &str| format!(",{},", without_scheme(users)).contains(&format!(",{name},"));
+        let name = spelled(name);
+        let begins_with_name = |full: &str| full.split(['/', '@']).next() == Some(name.as_str());
+        if principal == name || lists(&name) || users.split(',').chain([principal]).any(begins_with_name) {
+            return Some(Naming::Directly);
+        }
+        let is_mapped = principal.is_empty() && self.mapped_id.is_some_and(|id| lists(&spelled(id)));
+        is_mapped.then_some(Naming::ByMappedId)
+    }
+}
+
+fn add_distinct<'a>(list: &mut Vec<&'a str>, item: &'a str) {
+    if !item.is_empty() && list.len() <= MULTI_PARTS && !list.contains(&item) {
+        list.push(if list.len() == MULTI_PARTS { "..." } else { item });
+    }
+}
+
+fn without_scheme(name: &str) -> &str {
+    ["sasl:", "x509:", "digest:", "ip:"].iter().find_map(|scheme| name.strip_prefix(scheme)).unwrap_or(name)
+}
+
+/// Returns the beginning of `text` that every layout and release writes unchanged.
+fn unescaped_start(text: &str) -> &str {
+    let is_never_escaped = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-@=".contains(byte);
+    &text[..text.bytes().take(100).take_while(is_never_escaped).count()]
+}
+
+/// Returns all forms of `path` for each [`Layout`]: in full, as earlier releases recorded it, and shortened.
+fn spellings(path: &str) -> [Vec<String>; 3] {
+    let plain = vec![path.to_owned(), shorten::path(path).into_owned()];
+    let spelled = |separator| {
+        vec![escaped(&plain[0], separator), escaped(&plain[1], separator), legacy_escaped(path, separator)]
+    };
+    [spelled('\t'), spelled('?'), plain.clone()]
 }
 
 /// Escapes `path` as earlier releases did. They did not escape Unicode's bidirectional control characters.
@@ -143,86 +315,51 @@ fn legacy_escaped(path: &str, separator: char) -> String {
     path.chars().map(spell).collect()
 }
 
-/// Returns a record in the `java` or `mrs` layout if it concerns the znode, either directly or through an
-/// operation of a multi.
-fn text_record(fields: RecordFields<'_>, spellings: &[String]) -> Option<ParsedAuditRecord> {
-    let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
-    let parts = fields.pairs().filter(|(key, _)| *key == "part").filter_map(|(_, part)| part.split_once(' '));
-    let requested = match fields.value("znode") {
-        Some(path) if is_wanted(path) => fields.value("request").into_iter().collect(),
-        _ => Some(operations_on(parts, is_wanted)).filter(|operations| !operations.is_empty())?,
-    };
-    let value = |key| fields.value(key).unwrap_or_default();
-    Some(printable(
-        &iso8601_to_rfc3339(&fields.time()?),
-        value("user"),
-        value("ip"),
-        value("operation"),
-        &requested,
-        value("result"),
-    ))
-}
-
-/// Returns a record in the `json` layout if it concerns the znode, either directly or through an operation of
-/// a multi.
-fn json_record(record: &str, spellings: &[String]) -> Option<ParsedAuditRecord> {
-    let is_wanted = |path: &str| spellings.iter().any(|spelling| spelling == path);
-    // Removing the `chain` field also removed the closing brace, so add it back.
-    let record: Value = serde_json::from_str(&format!("{record}}}")).ok()?;
-    let parts = record["parts"].as_array().into_iter().flatten();
-    let parts = parts.filter_map(|part| part["operation"].as_str().zip(part["znode"].as_str()));
-    let requested = match record["znode"].as_str() {
-        Some(path) if is_wanted(path) => record["request"].as_str().into_iter().collect(),
-        _ => Some(operations_on(parts, is_wanted)).filter(|operations| !operations.is_empty())?,
-    };
-    let value = |key: &str| record[key].as_str().unwrap_or_default();
-    let who = record["principal"].as_str().unwrap_or(value("user"));
-    let zxid = record["zxid"].as_str().map(|zxid| escaped(zxid, '\t'));
-    Some(ParsedAuditRecord {
-        zxid,
-        ..printable(value("time"), who, value("ip"), value("operation"), &requested, value("result"))
-    })
-}
-
-/// Returns the distinct operations of a multi that apply to the wanted znode.
-fn operations_on<'a>(
-    parts: impl Iterator<Item = (&'a str, &'a str)>,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Vec<&'a str> {
-    let mut operations = Vec::new();
-    for (operation, path) in parts {
-        if is_wanted(path) && !operations.contains(&operation) {
-            operations.push(operation);
-        }
-    }
-    operations
-}
-
-/// Builds a search result that is safe to print. Every value is escaped, even though the server escaped it
-/// when writing, because the file may have been modified since.
-fn printable(
-    time: &str,
-    who: &str,
-    address: &str,
-    operation: &str,
-    requested: &[&str],
-    result: &str,
-) -> ParsedAuditRecord {
-    let operation = match requested {
-        [] => operation.to_owned(),
-        _ => format!("{operation} ({})", requested.join(", ")),
-    };
-    let [time, who, address, operation, result] =
-        [time, who, address, &operation, result].map(|text| escaped(text, '\t'));
-    ParsedAuditRecord { time, who, address, operation, result, zxid: None }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use super::*;
     use crate::audit::files::{AuditFiles, FilesConfig};
     use crate::error::Code;
     use crate::types::audit_event::{AuditSubject, AuditedPart, Decision, Operation};
+
+    fn of_znode(file: &Path, znode: &str, limit: usize) -> io::Result<AuditRecords> {
+        search(file, &AuditQuery::of_znode(znode, limit), None, &mut |_| true)
+    }
+
+    #[test]
+    fn records_are_selected_by_identity_subtree_and_time() {
+        for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
+            let home = tempfile::tempdir().unwrap();
+            let path = home.path().join("audit.log");
+            let config = FilesConfig { path: path.clone(), layout, max_bytes: 1 << 20, keep: 1 };
+            let rows = [
+                ("::1,hdfs", Some("nn/a@R"), "/ha/lock"),
+                ("::1,hdfs", Some("nn/b@R"), "/ha"),
+                ("::1,hdfs2", None, "/hat"),
+                ("CN=a,O=b,::1", None, "/ha/x"),
+            ];
+            let lines = (1..).zip(rows).map(|(second, (user, principal, znode))| {
+                let who = AuditSubject { user: Some(user), principal, ..AuditSubject::default() };
+                layout.line(&Decision::new(who, Operation::Delete, Code::Ok, second * 1000).at(znode))
+            });
+            AuditFiles::open(config).unwrap().append(&mut lines.collect()).unwrap();
+            let all = AuditQuery { limit: 9, until_ms: Some(9000), ..AuditQuery::default() };
+            let find = |query: AuditQuery, id| search(&path, &query, id, &mut |_| true).unwrap();
+            let paths = |found: AuditRecords| {
+                found.newest.into_iter().flat_map(|record| record.paths).collect::<Vec<_>>()
+            };
+            let of = |name: &str| AuditQuery { identity: Some(name.to_owned()), ..all.clone() };
+            assert_eq!(paths(find(of("sasl:hdfs"), None)), ["/ha", "/ha/lock"], "{layout:?}");
+            assert_eq!(paths(find(of("x509:CN=a,O=b"), None)), ["/ha/x"], "{layout:?}");
+            let mapped = find(of("nn/a@R"), Some("hdfs"));
+            let expected = if layout == Layout::Json { (1, None) } else { (2, Some("hdfs")) };
+            assert_eq!((mapped.newest.len(), mapped.shared_id.as_deref()), expected, "{layout:?}");
+            let subtree = AuditQuery { path: Some("/ha".to_owned()), since_ms: Some(2000), ..all.clone() };
+            assert_eq!(paths(find(subtree, None)), ["/ha/x", "/ha"], "{layout:?}");
+        }
+    }
 
     #[test]
     fn records_are_found_in_every_layout_and_in_rotated_files() {
@@ -270,10 +407,9 @@ mod tests {
         let old = line.replace("\\u202e", "\u{202e}");
         assert_ne!(old, line);
         for record in [line, old] {
-            assert!(
-                text_record(RecordFields::of(&record), &PathSpellings::new(path).java).is_some(),
-                "{record}"
-            );
+            let znode = RecordFields::of(&record).value("znode").unwrap();
+            let query = AuditQuery::of_znode(path, 1);
+            assert!(RecordFilter::new(&query, None).is_wanted(znode, Layout::Java), "{record}");
         }
     }
 
@@ -305,12 +441,12 @@ mod tests {
                     Decision { parts: &parts, ..Decision::new(who, Operation::WriteRequest, Code::Ok, 0) };
                 let lines = [alone, in_multi].map(|decision| shorten::bounded(&decision, |d| layout.line(d)));
                 files.append(&mut VecDeque::from(lines)).unwrap();
-                let found = of_znode_in_all_files(&path, &znode, 10).unwrap().newest;
+                let found = of_znode(&path, &znode, 10).unwrap().newest;
                 assert_eq!(found.len(), 2, "{layout:?}, {text:?}");
                 assert_eq!(found[0].operation, "writeRequest (delete)");
                 assert!(!found[1].who.contains(crate::types::text::is_control), "{found:?}");
             }
-            assert_eq!(of_znode_in_all_files(&path, "/other", 10).unwrap().newest, []);
+            assert_eq!(of_znode(&path, "/other", 10).unwrap().newest, []);
         }
     }
 
@@ -323,13 +459,12 @@ mod tests {
             Layout::Java
                 .line(&Decision::new(AuditSubject::default(), Operation::Delete, Code::Ok, 0).at(znode))
         };
-        let filler = "/x".repeat(AUDIT_SEARCHED as usize / 2);
+        let filler = "/x".repeat(2 * BLOCK_BYTES as usize);
         AuditFiles::open(config).unwrap().append(&mut VecDeque::from([line("/a"), line(&filler)])).unwrap();
-        assert_eq!(
-            of_znode(&path, "/a", 10).unwrap(),
-            ZnodeAuditRecords { newest: Vec::new(), truncated: true }
-        );
-        let all = of_znode_in_all_files(&path, "/a", 10).unwrap();
-        assert_eq!((all.newest.len(), all.truncated), (1, false));
+        let bounded = AuditQuery { most_bytes: Some(BLOCK_BYTES), ..AuditQuery::of_znode("/a", 10) };
+        let found = search(&path, &bounded, None, &mut |_| true).unwrap();
+        assert_eq!((found.newest.len(), found.was_stopped), (0, true));
+        let all = of_znode(&path, "/a", 10).unwrap();
+        assert_eq!((all.newest.len(), all.was_stopped), (1, false));
     }
 }

@@ -5,11 +5,14 @@
 //! change its meaning.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::views::{ViewQuery, ViewReply};
 use crate::history::session::SessionRecord;
 use crate::limits::CONSOLE_NAME_CHARS;
+use crate::types::text::contains_ignoring_case;
 use crate::types::{SessionEnd, SessionId};
 
 /// A request from the member that renders a console page to another member.
@@ -26,6 +29,21 @@ pub enum ReportRequest {
     },
     /// Asks how far the retirement of the session secret is. The answer is a bare `RetirementState`.
     Retirement,
+    View {
+        viewer: Viewer,
+        query: ViewQuery,
+    },
+    /// Asks the leader whether it would accept a [`ReportRequest::Transfer`] from this user.
+    MayTransfer {
+        viewer: Viewer,
+    },
+    Transfer {
+        viewer: Viewer,
+        to: i64,
+        /// The name and the address of the user, for the leader's audit log.
+        user: String,
+        address: IpAddr,
+    },
 }
 
 /// The response to a [`ReportRequest`].
@@ -35,6 +53,10 @@ pub enum ConsoleResponse {
     Sessions(SessionReport),
     Journal(Result<Vec<SessionRecord>, String>),
     Withheld(WithheldReason),
+    View(Result<ViewReply, String>),
+    MayTransfer,
+    /// The new leader, or why there is none.
+    Transferred(Result<i64, String>),
 }
 
 /// The console user on whose behalf a request is made. The type does not implement `Debug`, because an ID may
@@ -58,7 +80,7 @@ pub enum WithheldReason {
     )]
     Unencrypted,
     #[error(
-        "its admin.auth settings give you no role (a password login is forwarded to other members only \
+        "its admin.auth settings give you no role for this (a password login is forwarded to other members only \
          if sslQuorum is set)"
     )]
     NoRole,
@@ -82,6 +104,16 @@ pub struct MemberReport {
     pub problems: Vec<ReportedProblem>,
     /// The keys that the member has reloaded, but cannot apply without a restart.
     pub pending_keys: Vec<String>,
+    /// `None` if the member has no admin server.
+    pub console: Option<ConsolePort>,
+}
+
+/// Where a member's console listens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConsolePort {
+    pub port: u16,
+    pub has_https: bool,
+    pub is_loopback: bool,
 }
 
 /// A problem to show on the home page, with the action that the operator should take.
@@ -97,12 +129,11 @@ impl ReportedProblem {
     }
 }
 
-/// Selects one of the console's session lists.
+/// Selects one of the console's lists of ended sessions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionList {
-    #[default]
-    Live,
     /// Sessions that expired or were ended by a server or an operator.
+    #[default]
     Ended,
     /// Sessions that were closed by their clients.
     Closed,
@@ -113,8 +144,8 @@ pub enum SessionList {
 #[serde(default)]
 pub struct SessionQuery {
     pub list: SessionList,
-    /// Text to search for in the session ID, the client address, the identity or, for an ended session, the
-    /// path of its recorded ephemeral znode.
+    /// Text to search for in the session ID, the client address, the identity or the path of the
+    /// recorded ephemeral znode.
     pub find: String,
     /// The cursor of the last row on the previous page, or `None` for the first page.
     pub after: Option<PageCursor>,
@@ -125,8 +156,7 @@ pub struct SessionQuery {
 
 /// The sort key of a session list, which also serves as the cursor for pagination.
 ///
-/// Sessions are ordered by end time, newest first, and then by ID. Live sessions use an end time of 0, so
-/// they are ordered by ID alone.
+/// Sessions are ordered by end time, newest first, and then by ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PageCursor {
     /// The end time, negated so that the derived ordering puts the newest session first.
@@ -137,6 +167,10 @@ pub struct PageCursor {
 impl PageCursor {
     pub(crate) fn new(ended_ms: i64, id: i64) -> PageCursor {
         PageCursor { negated_ms: ended_ms.saturating_neg(), id: id.cast_unsigned() }
+    }
+
+    pub(crate) fn session(self) -> i64 {
+        self.id.cast_signed()
     }
 
     /// Parses the format that [`PageCursor::parameter`] produces.
@@ -161,8 +195,8 @@ impl SessionQuery {
     /// every session.
     pub(crate) fn matches(&self, id: i64, texts: &[Option<&str>]) -> bool {
         self.find.is_empty()
-            || texts.iter().flatten().any(|text| text.contains(&self.find))
-            || SessionId(id).to_string().contains(&self.find)
+            || texts.iter().flatten().any(|text| contains_ignoring_case(text, &self.find))
+            || contains_ignoring_case(&SessionId(id).to_string(), &self.find)
     }
 }
 
@@ -170,20 +204,7 @@ impl SessionQuery {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SessionReport {
-    pub connected: Vec<ConnectedSession>,
     pub ended: Vec<EndedSession>,
-}
-
-/// A live session whose client is connected to the reporting member.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConnectedSession {
-    pub id: i64,
-    pub client: String,
-    pub identity: Option<String>,
-    pub timeout_ms: u32,
-    /// The time since the member last heard from the client, in milliseconds.
-    pub silent_ms: u64,
-    pub watches: u64,
 }
 
 /// What one member knows about a session that has ended. Timestamps are in milliseconds since the Unix epoch.

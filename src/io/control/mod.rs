@@ -10,6 +10,8 @@
 //! | [`session_secret`] | `hlth`, the reload socket and inquiries |
 //! | [`sessions`] | the rescue socket |
 //! | [`member_report`] | inquiries on the election port |
+//! | [`query`] | the client port |
+//! | [`views`] | the client port and inquiries |
 
 pub mod activity;
 pub mod client_facts;
@@ -17,7 +19,9 @@ pub mod headroom;
 pub mod learners;
 pub mod member_report;
 pub mod problem;
+pub mod query;
 pub mod reload_socket;
 pub mod session_secret;
 pub mod sessions;
 pub mod turned_away;
+pub mod views;

@@ -6,7 +6,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`query`] | what is searched for, what is found, and how both travel over the client port |
+//! | [`query`] | what is searched for, and what is found |
 //! | [`search`] | reads the transaction log |
 //! | `ephemerals` | finds the ephemerals that the end of a session deletes, if the log does not list them |
 //! | [`session`], [`journal`] | what a member knows about a session, and the files that keep it |

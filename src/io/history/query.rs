@@ -1,16 +1,11 @@
-//! Queries, their results, and their encoding for the client port.
-//!
-//! A request is a `getData` whose path carries it. The server reads its files on another thread, so the client
-//! repeats the request until the reply is no longer [`HistoryReply::Searching`].
+//! The queries of the log, and their results.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::session::SessionRecord;
-use crate::limits::TIMELINE_REQUEST_BYTES;
 use crate::types::java::rfc3339;
-use crate::types::path::{HISTORY_PREFIX, is_at_or_below};
+use crate::types::path::is_at_or_below;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
@@ -119,33 +114,4 @@ impl LogExcerpt {
         }
         ids
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum HistoryRequest {
-    Log(LogQuery),
-    Sessions(BTreeSet<i64>),
-}
-
-impl HistoryRequest {
-    pub fn to_path(&self) -> String {
-        format!("{HISTORY_PREFIX}{}", hex::encode(serde_json::to_vec(self).unwrap_or_default()))
-    }
-
-    pub(crate) fn from_path(path: &str) -> Option<HistoryRequest> {
-        let digits =
-            path.strip_prefix(HISTORY_PREFIX).filter(|digits| digits.len() <= TIMELINE_REQUEST_BYTES)?;
-        serde_json::from_slice(&hex::decode(digits).ok()?).ok()
-    }
-}
-
-#[derive(Debug, Serialize, Deserialize)]
-pub enum HistoryReply {
-    /// The request is running, or waits for other searches to finish.
-    Searching {
-        records: u64,
-    },
-    Log(LogExcerpt),
-    Sessions(Vec<SessionRecord>),
-    Failed(String),
 }

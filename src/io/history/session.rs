@@ -218,7 +218,7 @@ impl SessionRecords {
         }
     }
 
-    pub(super) fn get(&self, id: i64) -> Option<&SessionRecord> {
+    pub(crate) fn get(&self, id: i64) -> Option<&SessionRecord> {
         self.0.get(&id)
     }
 

@@ -1,10 +1,10 @@
-//! Tests of the search of the logs, the session journal and the encoding of requests.
+//! Tests of the search of the logs and of the session journal.
 
 use std::fs;
 use std::time::Duration;
 
 use super::journal::{self, Journal, Series};
-use super::query::{EventKind, Gap, HistoryRequest, LogExcerpt, LogQuery, Subject};
+use super::query::{EventKind, Gap, LogExcerpt, LogQuery, Subject};
 use super::search::search;
 use super::session::{ConnectionRecord, EndRecord, LinkState, SessionRecord, SessionRecords};
 use super::timeline::Timeline;
@@ -126,16 +126,6 @@ fn the_journal_is_bounded_and_routine_records_do_not_displace_notable_ones() {
         writer.flush(Duration::MAX);
         journal::read(&dirs, &[-7].into()).unwrap().get(-7).is_some()
     }));
-}
-
-#[test]
-fn a_request_survives_its_encoding_and_a_damaged_one_is_rejected() {
-    let request = HistoryRequest::Log(query());
-    let path = request.to_path();
-    assert_eq!(HistoryRequest::from_path(&path), Some(request));
-    for suffix in ["0", "0é", &"20".repeat(40_000)] {
-        assert_eq!(HistoryRequest::from_path(&format!("{path}{suffix}")), None);
-    }
 }
 
 #[test]

@@ -71,7 +71,11 @@ impl SharedPeers {
 /// Describes the client of a completed handshake.
 pub(crate) fn peer_of(offer: TlsOffer, connection: &CommonState) -> TlsPeer {
     let chain = connection.peer_certificates().unwrap_or_default();
-    TlsPeer { offer, chain: chain.iter().map(|der| der.to_vec()).collect() }
+    TlsPeer {
+        offer,
+        version: connection.protocol_version().map(u16::from),
+        chain: chain.iter().map(|der| der.to_vec()).collect(),
+    }
 }
 
 #[cfg(test)]
@@ -92,7 +96,7 @@ mod tests {
     #[test]
     fn peers_are_shared_while_they_are_in_use() {
         let peers = SharedPeers::default();
-        let peer = |n: u16| peers.share(TlsPeer { offer: offer(&[n]), chain: Vec::new() });
+        let peer = |n: u16| peers.share(TlsPeer { offer: offer(&[n]), version: None, chain: Vec::new() });
         let first = peer(0);
         (1..2000).for_each(|n| drop(peer(n)));
         assert!(Arc::ptr_eq(&first, &peer(0)));

@@ -258,7 +258,7 @@ fn a_real_browser_shows_the_console() {
     let url = |path: &str| format!("http://127.0.0.1:{port}{path}");
     let overview = browser.dom(&url("/"));
     assert!(overview.contains("<h1>Overview</h1>") && overview.contains("standalone"), "{overview}");
-    assert!(overview.contains("Next of 1 sessions to expire"), "the next expiry is shown: {overview}");
+    assert!(overview.contains("Next session to expire"), "the next expiry is shown: {overview}");
     let sessions = browser.dom(&url("/console/sessions"));
     assert!(sessions.contains("data-left=") && sessions.contains("127.0.0.1:"), "{sessions}");
     // The server and the page's script format a countdown in the same words, and the script keeps it running

@@ -15,15 +15,19 @@ const EPHEMERAL: i32 = 1;
 
 /// An ensemble of voters 1 to 3 with their admin ports. The user `ops` has a role on every member, and
 /// `guest` only on member 1.
-struct Consoles {
-    group: Group,
-    ports: Vec<u16>,
+pub struct Consoles {
+    pub group: Group,
+    pub ports: Vec<u16>,
+    /// The lines of each member's zoo.cfg.
+    lines: Vec<Vec<String>>,
 }
 
 impl Consoles {
-    fn start(security: Security) -> Consoles {
+    /// `{home}` in `lines` stands for the directory of each member.
+    pub fn start(security: Security, lines: &[&str]) -> Consoles {
         let mut group = Group::new(&Plan::of(&[Kind::Oxkeeper; 3]).secured(security)).expect("Oxkeeper");
         let mut admin = Vec::new();
+        let mut own_lines = Vec::new();
         for id in group.ids() {
             let port = ports::free();
             group.lines = vec![
@@ -32,15 +36,24 @@ impl Consoles {
                 format!("admin.serverPort={port}"),
                 format!("admin.auth.operate.1=digest:{}", digest("ops:pw")),
             ];
+            let home = group.member(id).home().display().to_string();
+            group.lines.extend(lines.iter().map(|line| line.replace("{home}", &home)));
             if id == 1 {
                 group.lines.push(format!("admin.auth.read.1=digest:{}", digest("guest:pw")));
                 group.lines.push("skipACL=yes".to_owned());
             }
             group.launch(id).expect("started");
             admin.push(port);
+            own_lines.push(group.lines.clone());
         }
         group.wait_all().expect("all serve");
-        Consoles { group, ports: admin }
+        Consoles { group, ports: admin, lines: own_lines }
+    }
+
+    pub fn restart(&mut self, member: u64) {
+        self.group.member(member).stop();
+        self.group.lines.clone_from(&self.lines[member as usize - 1]);
+        self.group.join(member).expect("restarted");
     }
 
     fn fetch(&self, member: u64, method: &str, target: &str, user: &str) -> String {
@@ -68,7 +81,7 @@ impl Consoles {
 
 #[test]
 fn every_member_shows_the_sessions_and_problems_of_all() {
-    let mut consoles = Consoles::start(Security::TLS);
+    let mut consoles = Consoles::start(Security::TLS, &[]);
     let leader = consoles.group.leader(SETTLE).expect("a leader");
     let victim = if leader == 3 { 2 } else { 3 };
     let survivor = 5 - victim;
@@ -131,7 +144,7 @@ fn every_member_shows_the_sessions_and_problems_of_all() {
 
 #[test]
 fn clients_are_not_named_over_links_without_authentication() {
-    let mut consoles = Consoles::start(Security::PLAIN);
+    let mut consoles = Consoles::start(Security::PLAIN, &[]);
     let (wire, address) = consoles.client(2, 40_000);
     let id = SessionId(wire.session).to_string();
     consoles.wait_for(2, "/console/sessions", "ops", &[&address]);

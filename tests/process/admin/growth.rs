@@ -40,6 +40,7 @@ fn routes() -> Vec<(&'static str, String)> {
         "/watches",
         "/tree",
         "/usage",
+        "/audit",
         "/style.css",
         "/script.js",
         "/logout",
@@ -139,7 +140,7 @@ fn pages_stay_small_whatever_the_tree_holds() {
     for (target, note) in [
         (&*format!("/console/tree?path={parent}"), "of 200 are shown"),
         ("/console/tree?path=/&find=c", "There may be more"),
-        ("/console/watches", "of 200 paths are shown"),
+        ("/console/watches", "Next page"),
         ("/console/usage", "may be missing"),
         ("/commands/usage?top=1000", "truncated"),
     ] {

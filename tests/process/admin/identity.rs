@@ -89,7 +89,7 @@ fn kerberos_opens_what_the_role_allows_and_nothing_more() {
     });
 }
 
-fn https_spec(pki: &Pki, port: u16) -> Spec {
+pub fn https_spec(pki: &Pki, port: u16) -> Spec {
     let path = |name: &str| pki.path(name).display().to_string();
     with_admin(Spec::new(), port)
         .cfg("admin.forceHttps=true")

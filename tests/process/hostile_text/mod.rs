@@ -112,6 +112,7 @@ fn in_four_letter_words_and_metrics() {
 const PAGES: &[(&str, Shows)] = &[
     ("/", Shows::Other),
     ("/commands/", Shows::Other),
+    ("/console/audit", Shows::ClientText),
     ("/console/end-session?session={session}", Shows::Other),
     ("/console/script.js", Shows::Other),
     ("/console/sessions", Shows::Other),
@@ -121,6 +122,7 @@ const PAGES: &[(&str, Shows)] = &[
     ("/console/tree?path=/&find=FORGED", Shows::ClientText),
     ("/console/tree?path={znode}", Shows::ClientText),
     ("/console/tree?path={znode}&as=hex", Shows::ClientText),
+    ("/console/tree?path={znode}&history=1", Shows::ClientText),
     ("/console/usage", Shows::ClientText),
     ("/console/watches", Shows::ClientText),
 ];

@@ -36,6 +36,7 @@ impl Scene {
     /// Starts a server with additional zoo.cfg lines and `serve` flags, and sends it the hostile requests.
     pub fn start(lines: &[&str], flags: &[&str]) -> Scene {
         let files = Dir::new("hostile-text");
+        files.write("super", &format!("digest:{SUPER}"));
         let admin_port = ports::free();
         let metrics_port = ports::free();
         let own = format!(

@@ -82,7 +82,7 @@ fn four_ends_of_a_lock_are_told_apart_across_members() {
         ["session opened", "created ephemeral", "deleted with session", "session ended"]
     );
     assert!(group.member(3).log().contains("/closed"));
-    let page = console(admin[0], "GET", "/console/tree?path=/silent", "super:secret");
+    let page = console(admin[0], "GET", "/console/tree?path=/silent&history=1", "super:secret");
     assert!(page.contains("namenode") && page.contains("silent on an open connection"), "{page}");
 }
 
@@ -168,9 +168,9 @@ fn roles_acls_and_policies_restrict_the_history() {
     }
     let (status, timeline) = online("/", &address, "ops:pw");
     assert_eq!((status, events(&timeline)), (Some(1), vec!["created"]), "{timeline}");
-    let page = console(port, "GET", "/console/tree", "ops:pw");
+    let page = console(port, "GET", "/console/tree?history=1", "ops:pw");
     assert!(page.contains(">History<") && !page.contains("/private/token"), "{page}");
-    assert!(!console(port, "GET", "/console/tree", "bob:pw").contains(">History<"));
+    assert!(!console(port, "GET", "/console/tree?history=1", "bob:pw").contains(">History<"));
 }
 
 #[test]

@@ -7,3 +7,4 @@ mod prune;
 mod report;
 mod top;
 mod undelete;
+mod views;

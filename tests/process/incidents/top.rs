@@ -6,14 +6,17 @@ use oxkeeper_core::proto::OpCode;
 use serde_json::{Value, json};
 
 use crate::support::dirs::Dir;
+use crate::support::pki::Pki;
 use crate::support::raw_client::Wire;
 use crate::support::wait::eventually;
 use crate::support::{Server, Spec, ox, process};
 
 const READER: &str = "digest:ops:secret";
 
+const ROLE: &str = "admin.auth.read.1=digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=";
+
 fn start() -> Server {
-    ox::start(&Spec::new().cfg("admin.auth.read.1=digest:ops:w4PIv8/Wzcq4qj4/MfEQ8pvUSS4=")).unwrap()
+    ox::start(&Spec::new().cfg(ROLE)).unwrap()
 }
 
 fn connect(server: &Server) -> Wire {
@@ -78,6 +81,18 @@ fn a_client_that_does_not_read_has_unsent_replies() {
         highest(&server, "unsent")["addresses"][0]["unsent_bytes"].as_u64() > Some(100_000)
     });
     assert_eq!(highest(&server, "out")["subtrees"][0]["name"], "/large");
+}
+
+#[test]
+fn a_client_with_a_certificate_has_its_name_and_its_version_of_tls() {
+    let pki = Pki::new();
+    let (spec, port) = pki.spec("server.pem", "ca.pem");
+    let server = ox::start(&spec.cfg(ROLE)).unwrap();
+    let _client = pki.connect("client.pem", port).unwrap();
+    let (_, load) = top(&server, READER, &["--sort", "connections"]);
+    assert!(load.contains("x509:CN=client"), "{load}");
+    let (status, list) = top(&server, READER, &["--clients"]);
+    assert!(status == Some(0) && list.contains("TLSv1.3") && list.contains("    x509:CN=client"), "{list}");
 }
 
 #[test]

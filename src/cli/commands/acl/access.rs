@@ -7,55 +7,16 @@ use std::fmt;
 use std::slice;
 
 use crate::acl::text::{display_acl, letters};
-use crate::auth::sasl::AuthRefusal;
 use crate::auth::{AclCaller, Identities, Providers, any_of};
-use crate::host::server_config::{ServerConfig, qualified};
-use crate::kerberos;
-use crate::replica::ReplicaConfig;
+use crate::control::views::access::AccessFacts;
 use crate::types::{Acl, Id, perms};
-
-/// An identity given on the command line.
-pub(crate) struct AclSubject {
-    pub id: Id,
-    /// The principal that the name rules mapped to `id`, if a principal was given.
-    pub principal: Option<String>,
-}
-
-/// The reason why a command-line argument could not be turned into an identity.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum SubjectError {
-    /// The rules that map principals to ids are invalid.
-    #[error("{0}")]
-    Rules(String),
-    /// The rules reject the principal.
-    #[error("{principal}: {}", refusal.detail)]
-    Unmapped { principal: String, refusal: Box<AuthRefusal> },
-}
-
-impl AclSubject {
-    /// Parses `anyone`, `scheme:id`, or a Kerberos principal. A principal is mapped to an id by the name
-    /// rules of `context`.
-    pub(crate) fn parse(text: &str, context: &ServerConfig) -> Result<AclSubject, SubjectError> {
-        const SCHEMES: [&str; 5] = ["sasl", "digest", "ip", "x509", "world"];
-        let text = if text == "anyone" { "world:anyone" } else { text };
-        if let Some((scheme, id)) = text.split_once(':').filter(|(scheme, _)| SCHEMES.contains(scheme)) {
-            return Ok(AclSubject { id: Id::new(scheme, id), principal: None });
-        }
-        let policy = kerberos::name_policy(&context.settings, &context.krb5)
-            .map_err(|e| SubjectError::Rules(e.to_string()))?;
-        let principal = qualified(text, context);
-        match policy.id_of(&principal) {
-            Ok(id) => Ok(AclSubject { id: Id::new("sasl", id), principal: Some(principal) }),
-            Err(refusal) => Err(SubjectError::Unmapped { principal, refusal: Box::new(refusal) }),
-        }
-    }
-}
 
 /// The reason why a permission is granted or denied.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum AccessDecision<'a> {
     /// `skipACL` is set, so everything is allowed.
     Unchecked,
+    SuperUser,
     /// The ACL is empty, which allows everything.
     EmptyList,
     GrantedBy(&'a Acl),
@@ -70,12 +31,13 @@ pub(crate) enum AccessDecision<'a> {
 
 impl AccessDecision<'_> {
     pub(crate) fn is_granted(&self) -> bool {
-        matches!(self, AccessDecision::Unchecked | AccessDecision::EmptyList | AccessDecision::GrantedBy(_))
-    }
-
-    /// Returns `yes` or `no`.
-    pub(crate) fn answer(&self) -> &'static str {
-        if self.is_granted() { "yes" } else { "no" }
+        matches!(
+            self,
+            AccessDecision::Unchecked
+                | AccessDecision::SuperUser
+                | AccessDecision::EmptyList
+                | AccessDecision::GrantedBy(_)
+        )
     }
 }
 
@@ -84,6 +46,7 @@ impl fmt::Display for AccessDecision<'_> {
         let one = |entry: &Acl| display_acl(slice::from_ref(entry));
         match self {
             AccessDecision::Unchecked => f.write_str("ACLs are not checked, because skipACL=yes"),
+            AccessDecision::SuperUser => f.write_str("a super user passes every ACL"),
             AccessDecision::EmptyList => {
                 f.write_str("the ACL is empty, which gives every client all permissions")
             }
@@ -109,21 +72,18 @@ impl fmt::Display for AccessDecision<'_> {
 /// Checks ACLs on behalf of one identity.
 pub(crate) struct Access {
     id: Id,
+    is_super: bool,
     providers: Providers,
 }
 
 impl Access {
-    /// Creates a checker that decides as the server described by `context` would.
-    ///
-    /// The server's configuration may be unknown, so every authentication scheme is treated as enabled.
-    pub(crate) fn new(id: Id, context: &ServerConfig) -> Access {
-        let providers = Providers {
-            sasl: true,
-            x509: true,
-            default_realm: kerberos::default_realm(&context.settings, &context.krb5),
-            ..ReplicaConfig::standalone(&context.settings, 0).providers
-        };
-        Access { id, providers }
+    /// Creates a checker that decides as the server from which `facts` come.
+    pub(crate) fn new(facts: &AccessFacts) -> Access {
+        Access {
+            id: Id::new(&*facts.id.0, &*facts.id.1),
+            is_super: facts.is_super,
+            providers: facts.providers(),
+        }
     }
 
     /// Makes the checker ignore `skipACL`, so that it decides as the server would without that setting.
@@ -156,6 +116,8 @@ impl Access {
             AccessDecision::EmptyList
         } else if let Some(entry) = acl.iter().find(|entry| self.grants(entry, bit)) {
             AccessDecision::GrantedBy(entry)
+        } else if self.is_super {
+            AccessDecision::SuperUser
         } else if let Some(entry) = acl.iter().find(|entry| self.matches(&entry.id)) {
             AccessDecision::NotInEntry(entry, bit)
         } else if let Some(entry) = having_it().find(|entry| self.is_other_form(&entry.id)) {

@@ -66,7 +66,7 @@ pub(crate) fn run(args: &AuditAclsArgs, property: &[String]) -> Result<bool, Com
     output::warn_if_redundant(args.owner.is_some() && args.plan.is_none(), "--owner", "without --plan");
     let owner =
         args.owner.as_deref().map(parse_owner).transpose().map_err(|e| CommandError::Usage(e.to_string()))?;
-    let context = ServerConfig::new(args.rules.clone().or_else(|| args.tree.config()), property, None);
+    let context = ServerConfig::for_rules(args.rules.clone().or_else(|| args.tree.config()), property);
     match context.require_rules() {
         // Without the policies, the audit can only find more problems.
         Err(why) if args.rules.is_none() && args.principals.is_none() => eprintln!("warning: {why}"),

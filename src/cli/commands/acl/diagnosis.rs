@@ -8,7 +8,7 @@ use super::plan::grants_admin;
 use crate::acl::text::{PERMISSIONS, display_acl, letters, set_acl_argument};
 use crate::auth::reason::Reason;
 use crate::common::error::sanitize;
-use crate::host::server_config::ServerConfig;
+use crate::control::views::access::AccessFacts;
 use crate::types::text::{is_control, shell_word};
 use crate::types::{Acl, Id, perms};
 
@@ -69,6 +69,10 @@ impl Diagnosis {
     fn new(cause: Cause, detail: impl Into<String>) -> Diagnosis {
         Diagnosis { cause, detail: detail.into(), remedy: cause.text().2.to_owned() }
     }
+
+    pub(super) fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({ "code": self.cause.text().0, "detail": self.detail, "remedy": self.remedy })
+    }
 }
 
 impl fmt::Display for Diagnosis {
@@ -77,26 +81,19 @@ impl fmt::Display for Diagnosis {
     }
 }
 
-/// Diagnoses the access of `id` to the znode `path`. The cause of a denial of the `wanted` permissions comes last.
-pub(super) fn diagnose(
-    id: &Id,
-    wanted: i32,
-    path: &str,
-    acl: &[Acl],
-    server: &ServerConfig,
-) -> Vec<Diagnosis> {
-    let auth = &server.settings.auth;
+/// Diagnoses an identity's access to the znode `path`. The cause of a denial of the `wanted` permissions comes last.
+pub(super) fn diagnose(facts: &AccessFacts, wanted: i32, path: &str, acl: &[Acl]) -> Vec<Diagnosis> {
     let mut found = Vec::new();
-    if auth.skip_acl {
+    if facts.providers().skip_acl {
         found.push(Diagnosis::new(Cause::SuperSet, "skipACL=yes is set, so ACLs are not checked"));
     }
     // Before an operator removes `skipACL`, she needs to know what the ACL will then deny.
-    let access = Access::new(id.clone(), server).enforced();
+    let access = Access::new(facts).enforced();
     let asked = PERMISSIONS.iter().map(|permission| permission.bit & wanted).filter(|bit| *bit != 0);
     let denied = asked.filter(|bit| !access.explain(acl, *bit).is_granted()).sum();
     // After an answer that the ACL does not deny, the last line would look like a reason to change something.
     if denied != 0 {
-        if auth.super_digest.is_some() {
+        if facts.has_super_digest {
             found.push(Diagnosis::new(Cause::SuperSet, "DigestAuthenticationProvider.superDigest is set"));
         }
         if !acl.is_empty() && !grants_admin(acl) {
@@ -190,13 +187,16 @@ fn settings_that_match(held: &Id, listed: &Id) -> String {
 mod tests {
     use super::*;
     use crate::acl::syntax;
+    use crate::commands::acl::policies::facts_of;
+    use crate::control::views::access::AccessQuery;
+    use crate::host::server_config::ServerConfig;
 
     const HASH: &str = "VGhpcyBpcyBub2JvZHkncyBrZXk=";
 
     fn printed(who: &str, wanted: i32, acl: &[Acl], properties: &[String]) -> String {
-        let (scheme, id) = who.split_once(':').unwrap();
+        let query = AccessQuery { who: who.to_owned(), path: "/it's".to_owned(), znode: "/it's".to_owned() };
         let server = ServerConfig::new(None, properties, None);
-        diagnose(&Id::new(scheme, id), wanted, "/it's", acl, &server)
+        diagnose(&facts_of(&query, &server).unwrap().unwrap(), wanted, &query.path, acl)
             .iter()
             .map(|d| format!("{d}\n"))
             .collect()

@@ -2,45 +2,44 @@
 
 use std::collections::BTreeMap;
 
-use super::access::AclSubject;
 use super::survey::open_permissions;
 use crate::acl::text::PERMISSIONS;
 use crate::auth::enforce::Enforcement;
-use crate::auth::policy::{AccessControl, Client, Grants, Verdict, lower_case_account};
+use crate::auth::policy::{AccessControl, Client, Grants, lower_case_account};
 use crate::auth::{AclCaller, Providers};
+use crate::common::error::CommandError;
 use crate::config::access::AccessSettings;
+use crate::control::views::access::{AccessFacts, AccessQuery, IdentityRules, Unmapped, verdict_on_znode};
 use crate::host::server_config::ServerConfig;
 use crate::kerberos::{self, accounts};
-use crate::types::{Acl, Id, perms};
+use crate::replica::ReplicaConfig;
+use crate::types::{Acl, Id};
 
-/// Returns what the rules permit `subject`, with the groups that it has on this host.
-pub(super) fn grants_of(subject: &AclSubject, context: &ServerConfig) -> Grants {
+/// Returns how a server with the settings of `context` treats an identity, with the groups that it has on this host.
+pub(super) fn facts_of(
+    query: &AccessQuery,
+    context: &ServerConfig,
+) -> Result<Result<AccessFacts, Unmapped>, CommandError> {
     let settings = &context.settings;
-    let mut identities = vec![subject.id.clone()];
-    let is_super = match subject.id.scheme.as_str() {
-        "sasl" => subject
-            .principal
-            .iter()
-            .chain([&subject.id.id])
-            .any(|name| settings.auth.super_users.contains(name)),
-        "x509" => settings.auth.x509_super_user.as_ref() == Some(&subject.id.id),
-        "digest" => {
-            settings.auth.super_digest.as_ref().is_some_and(|id| id.matches(subject.id.id.as_bytes()))
-        }
-        _ => false,
+    let names =
+        kerberos::name_policy(settings, &context.krb5).map_err(|e| CommandError::Usage(e.to_string()))?;
+    let providers = Providers {
+        default_realm: names.default_realm().map(str::to_owned),
+        ..ReplicaConfig::standalone(settings, 0).providers
     };
-    identities.extend(is_super.then(|| Id::new("super", "")));
-    let providers =
-        Providers { default_realm: kerberos::default_realm(settings, &context.krb5), ..Providers::default() };
+    let rules = IdentityRules {
+        names: &names,
+        providers: &providers,
+        x509_super_user: settings.auth.x509_super_user.as_deref(),
+    };
     let enforcement = Enforcement::of(&settings.auth);
-    let client = Client {
-        caller: AclCaller { providers: &providers, identities: &identities },
-        principal: subject.principal.as_deref(),
-        required_schemes: enforcement.schemes.as_deref(),
-    };
-    let access = AccessControl::new(&settings.access);
-    look_up_groups(&access, client.system_accounts(), &settings.access);
-    access.grants(&client)
+    Ok(AccessFacts::new(query, &rules, |identities, principal| {
+        let caller = AclCaller { providers: &providers, identities };
+        let client = Client { caller, principal, required_schemes: enforcement.schemes.as_deref() };
+        let access = AccessControl::new(&settings.access);
+        look_up_groups(&access, client.system_accounts(), &settings.access);
+        access.grants(&client)
+    }))
 }
 
 /// Records the members of the groups that the rules name, as a server does for a client with these `users` as accounts.
@@ -71,35 +70,30 @@ pub(super) fn grants_of_any_user(settings: &AccessSettings) -> Grants {
     AccessControl::new(&policies).grants(&Client { caller, principal: None, required_schemes: None })
 }
 
-/// Decides on one permission in the sense of an ACL, in which CREATE and DELETE apply to the children of `path`.
-pub(super) fn decide(grants: &Grants, path: &str, bit: i32) -> Verdict {
-    if bit & (perms::CREATE | perms::DELETE) == 0 {
-        return grants.check(path, bit);
-    }
-    // No policy's path contains a NUL, so this stands for any child that has no policy of its own.
-    grants.check(&format!("{}/\0", path.trim_end_matches('/')), bit)
-}
-
 /// Returns whether `acl` lets any client make changes, but the policies refuse all of those changes.
 pub(super) fn is_protected(any_user: &Grants, path: &str, acl: &[Acl]) -> bool {
     let open = open_permissions(acl);
     open != 0
         && PERMISSIONS.iter().all(|permission| {
-            open & permission.bit == 0 || decide(any_user, path, permission.bit).is_refusal()
+            open & permission.bit == 0 || verdict_on_znode(any_user, path, permission.bit).is_refusal()
         })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::control::views::access::RuleVerdict;
+    use crate::types::perms;
 
     #[test]
     fn a_subject_has_its_system_groups_and_super_user_rights() {
         let properties = ["policy.a.path=/a", "policy.a.all=group:root", "superUser=zk-admin"];
         let context = ServerConfig::new(None, &properties.map(|line| format!("zookeeper.{line}")), None);
         for (user, is_refused) in [("root", false), ("zk-admin", false), ("no-such-user", true)] {
-            let grants = grants_of(&AclSubject { id: Id::new("sasl", user), principal: None }, &context);
-            assert_eq!(decide(&grants, "/a", perms::CREATE).is_refusal(), is_refused, "{user}");
+            let query =
+                AccessQuery { who: format!("sasl:{user}"), path: "/a".to_owned(), znode: "/a".to_owned() };
+            let verdicts = facts_of(&query, &context).unwrap().unwrap().verdicts;
+            assert_eq!(!verdicts.contains(&(perms::CREATE, RuleVerdict::Permitted)), is_refused, "{user}");
         }
     }
 

@@ -4,8 +4,9 @@
 //! if the hash chain is intact, with 1 if it finds a problem or the server has lost records, and with 2 if there is
 //! no audit file or a file cannot be read.
 //!
-//! `audit znode` lists the records of one znode.
+//! `audit znode` lists the records of one znode, and `audit search` asks the running members for theirs.
 
+mod search;
 mod znode;
 
 use std::io::{self, Write};
@@ -19,7 +20,7 @@ use crate::common::exit::ExitStatus;
 use crate::common::output::counted;
 pub(crate) use znode::ZnodeArgs;
 
-/// Verify and search audit files
+/// Search and verify the audit records
 #[derive(Debug, Clone, Args)]
 pub(crate) struct AuditArgs {
     /// The subcommand to run.
@@ -30,11 +31,12 @@ pub(crate) struct AuditArgs {
 /// The subcommands of `oxkeeper audit`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum AuditCommand {
+    Search(Box<search::SearchArgs>),
     /// Verify the hash chain of audit files, to find changed or missing records
     #[command(after_help = "Examples:
   oxkeeper audit verify /var/log/oxkeeper")]
     Verify(VerifyArgs),
-    /// Show who did what to a znode, newest record first
+    /// Show who did what to a znode, from local files
     Znode(ZnodeArgs),
 }
 
@@ -51,6 +53,10 @@ pub(crate) struct VerifyArgs {
 pub(crate) fn run(args: &AuditArgs) -> ExitStatus {
     let args = match &args.command {
         AuditCommand::Verify(args) => args,
+        AuditCommand::Search(args) => {
+            return search::run(args)
+                .unwrap_or_else(|error| error.report("audit search", ExitStatus::NoResult));
+        }
         AuditCommand::Znode(args) => return znode::run(args),
     };
     let report = match verify(&args.paths) {

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::audit::layout::escaped;
-use crate::audit::records::of_znode_in_all_files;
+use crate::audit::records::search;
 use crate::common::error::CommandError;
 use crate::common::exit::ExitStatus;
 use crate::host::directories::DataArgs;
@@ -21,7 +21,7 @@ use crate::os::disk::RealDisk;
 use crate::storage::log::walk::walk;
 use crate::storage::names::{self, Dirs};
 use crate::txn::{Change, TxnHeader};
-use crate::types::audit_event::{Operation, ParsedAuditRecord, ZnodeAuditRecords};
+use crate::types::audit_event::{AuditQuery, AuditRecords, Operation, ParsedAuditRecord};
 use crate::types::java::rfc3339;
 use crate::types::{SessionId, Zxid};
 
@@ -31,8 +31,11 @@ Examples:
   oxkeeper audit znode /hbase/master zk1/audit.log zk2/audit.log zk3/audit.log";
 
 const NO_RECORD: &str = "these audit files contain no record of this znode. A write is recorded only by the member that the \
-     client was connected to, so run this command on the other members too, or pass copies of their \
+     client was connected to, so run oxkeeper audit search, which asks all members, or pass copies of their \
      audit files. Older records may also have been deleted by log rotation";
+
+const ONE_FILE: &str =
+    "an audit file has only the requests of its member's clients; oxkeeper audit search asks all members";
 
 const ADD_THE_LOG: &str = "add --config ZOO_CFG to also read the transaction log, which has the writes of all members and \
      their zxids";
@@ -72,7 +75,7 @@ pub(crate) fn run(args: &ZnodeArgs) -> ExitStatus {
     found.newest.sort_by(|a, b| b.time.cmp(&a.time));
     let out = &mut io::stdout().lock();
     for record in found.newest.iter().take(args.most) {
-        let ParsedAuditRecord { time, who, address, operation, result, zxid } = record;
+        let ParsedAuditRecord { time, who, address, operation, result, zxid, .. } = record;
         let zxid = zxid.as_deref().unwrap_or("-");
         if writeln!(out, "{time}\t{who}\t{address}\t{operation}\t{result}\t{zxid}").is_err() {
             return ExitStatus::Success; // The reader has closed the pipe (`| head`).
@@ -85,10 +88,10 @@ pub(crate) fn run(args: &ZnodeArgs) -> ExitStatus {
     ExitStatus::Success
 }
 
-fn audit_records(args: &ZnodeArgs) -> io::Result<ZnodeAuditRecords> {
-    let mut all = ZnodeAuditRecords::default();
+fn audit_records(args: &ZnodeArgs) -> io::Result<AuditRecords> {
+    let mut all = AuditRecords::default();
     for file in &args.files {
-        let found = of_znode_in_all_files(file, &args.path, args.most)?;
+        let found = search(file, &AuditQuery::of_znode(&args.path, args.most), None, &mut |_| true)?;
         all.newest.extend(found.newest);
         all.truncated |= found.truncated;
     }
@@ -97,7 +100,7 @@ fn audit_records(args: &ZnodeArgs) -> io::Result<ZnodeAuditRecords> {
 
 /// Returns up to `most` of the newest changes to `znode` in the logs of `dirs`, newest first. The server may
 /// be running.
-fn logged_changes(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRecords, CommandError> {
+fn logged_changes(dirs: &Dirs, znode: &str, most: usize) -> Result<AuditRecords, CommandError> {
     let disk = RealDisk::new();
     let logs = names::logs(&disk, &dirs.log())?;
     // A member that received a snapshot from the leader has a gap in its logs before that snapshot. Using the
@@ -114,7 +117,7 @@ fn logged_changes(dirs: &Dirs, znode: &str, most: usize) -> Result<ZnodeAuditRec
         changes.truncate(most);
         Ok(ControlFlow::Continue(()))
     })?;
-    Ok(ZnodeAuditRecords { newest: changes.into(), truncated: cut })
+    Ok(AuditRecords { newest: changes.into(), truncated: cut, ..AuditRecords::default() })
 }
 
 fn describe(header: &TxnHeader, change: Change) -> ParsedAuditRecord {
@@ -136,21 +139,24 @@ fn describe(header: &TxnHeader, change: Change) -> ParsedAuditRecord {
         operation: operation.record_name().to_owned(),
         result: "logged".to_owned(),
         zxid: Some(header.zxid.to_string()),
+        ..ParsedAuditRecord::default()
     }
 }
 
 /// Adds the logged transactions whose zxid does not already appear in an audit record.
-fn add_transactions(found: &mut ZnodeAuditRecords, logged: ZnodeAuditRecords) {
+fn add_transactions(found: &mut AuditRecords, logged: AuditRecords) {
     let named: HashSet<Option<String>> = found.newest.iter().map(|record| record.zxid.clone()).collect();
     found.newest.extend(logged.newest.into_iter().filter(|transaction| !named.contains(&transaction.zxid)));
     found.truncated |= logged.truncated;
 }
 
 /// Returns hints about information that the audit records may be missing, and where to find it.
-fn hints(args: &ZnodeArgs, audited: &ZnodeAuditRecords) -> Vec<String> {
+fn hints(args: &ZnodeArgs, audited: &AuditRecords) -> Vec<String> {
     let mut hints = Vec::new();
     if audited.newest.is_empty() && !audited.truncated {
         hints.push(NO_RECORD.to_owned());
+    } else if args.files.len() == 1 && !args.data.is_given() {
+        hints.push(ONE_FILE.to_owned());
     }
     if !args.data.is_given() && audited.newest.iter().all(|record| record.zxid.is_none()) {
         hints.push(ADD_THE_LOG.to_owned());

@@ -1,6 +1,5 @@
 //! `oxkeeper history`: shows who changed a subtree, and why their sessions ended.
 
-mod period;
 mod sources;
 
 use std::io::{self, Write};
@@ -8,10 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use jiff::Timestamp;
-use jiff::tz::TimeZone;
 
-use self::period::TimeSpec;
 use crate::client::HostPort;
 use crate::common::error::{CommandError, sanitize};
 use crate::common::exit::ExitStatus;
@@ -19,10 +15,10 @@ use crate::common::output::{self, counted};
 use crate::ensemble::connection::survey::SurveyOptions;
 use crate::ensemble::connection::survey::parse_member;
 use crate::ensemble::connection::{ConnectionArgs, HEADING};
+use crate::ensemble::period::{self, TimeSpec};
 use crate::history::query::{LogQuery, Subject};
 use crate::history::timeline::{ClientColumns, Timeline};
 use crate::limits::TIMELINE_EVENTS;
-use crate::os::clock;
 use crate::storage::Dirs;
 use crate::types::path;
 use crate::types::text::escape;
@@ -97,30 +93,8 @@ impl HistoryArgs {
         Ok(if self.exact { Subject::Znode(text.clone()) } else { Subject::Subtree(text.clone()) })
     }
 
-    /// Returns the start and the end of the period, and prints how they were read.
-    fn announce_period(&self) -> Result<(Option<i64>, Option<i64>), jiff::Error> {
-        let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
-        let now = Timestamp::from_millisecond(clock::wall_ms())?.to_zoned_datetime(zone);
-        let since = self.since.map(|since| since.as_start(&now)).transpose()?;
-        let until = self.until.map(|until| until.as_end(since, &now)).transpose()?;
-        for (option, ms) in [("--since", since), ("--until", until)] {
-            if let Some(ms) = ms {
-                eprintln!("{option} is {}", period::describe(ms, now.time_zone()));
-            }
-        }
-        Ok((since, until))
-    }
-
     fn timeline(&self) -> Result<Timeline, CommandError> {
-        let (since_ms, until_ms) = self
-            .announce_period()
-            .map_err(|e| CommandError::Usage(format!("--since or --until is not a valid time: {e}")))?;
-        if since_ms.zip(until_ms).is_some_and(|(since, until)| since > until) {
-            return Err(CommandError::Usage("--since is later than --until".to_owned()));
-        }
-        if since_ms.is_some_and(|since| since > clock::wall_ms()) {
-            return Err(CommandError::Usage("--since is in the future; check its time zone".to_owned()));
-        }
+        let (since_ms, until_ms) = period::announce(self.since, self.until)?;
         if self.connection.has_chroot() {
             let why = "the log contains full paths; move the chroot from --server to the start of the path";
             return Err(CommandError::Usage(why.to_owned()));

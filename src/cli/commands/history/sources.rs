@@ -1,43 +1,20 @@
 //! Collects a timeline from the members of an ensemble, or from a data directory.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::client::{Blocking, ClientError};
 use crate::common::error::CommandError;
 use crate::common::progress::Progress;
+use crate::control::query::{MemberQuery, QueryReply};
 use crate::ensemble::connection::ConnectionConfig;
-use crate::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
-use crate::error::Code;
+use crate::ensemble::connection::survey::{self, MemberSurvey, SurveyOptions};
+use crate::ensemble::members::{self, MemberError};
 use crate::history::journal;
-use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery};
+use crate::history::query::{Gap, LogExcerpt, LogQuery};
 use crate::history::search::search;
 use crate::history::session::SessionRecords;
 use crate::history::timeline::Timeline;
 use crate::limits::TIMELINE_REQUEST_SESSIONS;
 use crate::storage::Dirs;
-use crate::types::Stat;
-
-const POLL: Duration = Duration::from_millis(50);
-
-/// The reason why a member contributes nothing.
-#[derive(Debug, thiserror::Error)]
-enum MemberError {
-    #[error(transparent)]
-    Unavailable(#[from] MemberUnavailable),
-    #[error(
-        "you must be a super user or have the operate role; authenticate with --kerberos for your ticket, or with --keytab"
-    )]
-    NotPermitted,
-    #[error("it runs ZooKeeper or another release of Oxkeeper; use --data-dir on its host")]
-    Unsupported,
-    #[error("its disk is slow, or it is busy with other searches; raise --timeout")]
-    Stalled,
-    #[error("{0}")]
-    Failed(String),
-    #[error(transparent)]
-    Client(#[from] ClientError),
-}
 
 pub(super) fn from_directory(
     dirs: &Dirs,
@@ -81,9 +58,7 @@ pub(super) fn from_ensemble(
     let sessions: Vec<i64> = log.sessions(&query.subject).into_iter().collect();
     let mut records = SessionRecords::default();
     for member in &members {
-        // A standalone server has no ID.
-        let id = (!found.ensemble.members.is_empty()).then_some(member.id);
-        if let Err(why) = member.add_sessions(&sessions, id, &mut records) {
+        if let Err(why) = member.add_sessions(&sessions, found.member_id(member.id), &mut records) {
             problems.push(format!("member {}: its records of sessions are missing: {why}", member.id));
         }
     }
@@ -102,6 +77,9 @@ fn best_log(members: &[Member<'_>], query: &LogQuery) -> Result<LogExcerpt, Vec<
                 break;
             }
             Ok(log) => logs.push(log),
+            Err(why @ MemberError::Unsupported) => {
+                failures.push(format!("member {}: {why}; use --data-dir on its host", member.id))
+            }
             Err(why) => failures.push(format!("member {}: {why}", member.id)),
         }
     }
@@ -130,7 +108,7 @@ struct Member<'a> {
 
 impl Member<'_> {
     fn log(&self, query: &LogQuery) -> Result<LogExcerpt, MemberError> {
-        let HistoryReply::Log(log) = self.ask(&HistoryRequest::Log(query.clone()))? else {
+        let QueryReply::Log(log) = self.ask(&MemberQuery::Log(query.clone()))? else {
             return Err(MemberError::Unsupported);
         };
         Ok(log)
@@ -143,8 +121,8 @@ impl Member<'_> {
         records: &mut SessionRecords,
     ) -> Result<(), MemberError> {
         for chunk in sessions.chunks(TIMELINE_REQUEST_SESSIONS) {
-            let request = HistoryRequest::Sessions(chunk.iter().copied().collect());
-            let HistoryReply::Sessions(found) = self.ask(&request)? else {
+            let request = MemberQuery::Sessions(chunk.iter().copied().collect());
+            let QueryReply::Sessions(found) = self.ask(&request)? else {
                 return Err(MemberError::Unsupported);
             };
             records.add(label, found);
@@ -152,42 +130,10 @@ impl Member<'_> {
         Ok(())
     }
 
-    fn ask(&self, request: &HistoryRequest) -> Result<HistoryReply, MemberError> {
+    fn ask(&self, request: &MemberQuery) -> Result<QueryReply, MemberError> {
         let session = self.survey.open(self.id)?;
-        let reply = self.poll(&session, &request.to_path());
+        let reply = members::ask(&session, request, self.timeout);
         session.close();
         reply
-    }
-
-    fn poll(&self, session: &Blocking, path: &str) -> Result<HistoryReply, MemberError> {
-        let mut progress = Progress::on_terminal();
-        let mut searched = 0;
-        let mut advanced = Instant::now();
-        loop {
-            let data = match session.wait(session.client().get(path, false)) {
-                Ok((Some(data), stat)) if stat == Stat::default() => data,
-                Ok(_) | Err(ClientError::Refused { code: Code::NoNode, .. }) => {
-                    return Err(MemberError::Unsupported);
-                }
-                Err(ClientError::Refused { code: Code::NoAuth, .. }) => {
-                    return Err(MemberError::NotPermitted);
-                }
-                Err(error) => return Err(error.into()),
-            };
-            match serde_json::from_slice::<HistoryReply>(&data).map_err(|_| MemberError::Unsupported)? {
-                HistoryReply::Searching { records } if records != searched => {
-                    searched = records;
-                    advanced = Instant::now();
-                    progress.count(records, "records");
-                }
-                HistoryReply::Searching { .. } if advanced.elapsed() > self.timeout => {
-                    return Err(MemberError::Stalled);
-                }
-                HistoryReply::Searching { .. } => {}
-                HistoryReply::Failed(why) => return Err(MemberError::Failed(why)),
-                reply @ (HistoryReply::Log(_) | HistoryReply::Sessions(_)) => return Ok(reply),
-            }
-            sleep(POLL);
-        }
     }
 }

@@ -92,6 +92,11 @@ impl MemberSurvey<'_> {
         self.ensemble.members.keys().chain(self.probes.keys()).copied().collect()
     }
 
+    /// Returns `id`, or `None` if it stands for a standalone server.
+    pub(crate) fn member_id(&self, id: u64) -> Option<u64> {
+        (!self.ensemble.members.is_empty()).then_some(id)
+    }
+
     /// Returns a message if the ensemble may have members that the survey did not find.
     pub(crate) fn membership_problem(&self) -> Option<String> {
         let MemberSource::Unconfirmed(why) = &self.source else { return None };

@@ -152,6 +152,14 @@ impl NamePolicy {
         Ok(user.to_owned())
     }
 
+    /// Appends the default realm to `name` if it has no realm.
+    pub fn qualified(&self, name: &str) -> String {
+        match &self.default_realm {
+            Some(realm) if !name.contains('@') => format!("{name}@{realm}"),
+            _ => name.to_owned(),
+        }
+    }
+
     /// Returns the default realm, if there is one.
     pub fn default_realm(&self) -> Option<&str> {
         self.default_realm.as_deref()

@@ -30,6 +30,7 @@ pub(crate) mod login;
 mod login_state;
 mod permissions;
 mod policy;
+mod rate;
 mod reconnect;
 mod recorded;
 mod review;
@@ -272,6 +273,7 @@ pub struct Conn {
     /// When the connection was accepted, in milliseconds since the Unix epoch.
     pub established_ms: i64,
     pub stats: ConnStats,
+    pub request_rate: rate::RequestRate,
     queue: Mutex<OutgoingQueue>,
     /// A copy of the queue's length that can be read without taking its lock.
     queued: AtomicUsize,
@@ -332,6 +334,7 @@ impl Conn {
                 last_op: AtomicI32::new(0),
                 ..Default::default()
             },
+            request_rate: rate::RequestRate::default(),
             queue: Mutex::default(),
             queued: AtomicUsize::new(0),
             event_bytes: AtomicU32::new(0),

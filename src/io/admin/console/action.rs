@@ -5,7 +5,10 @@
 
 use maud::{Markup, html};
 
+use super::clients::client_facts;
+use super::gaps::Gaps;
 use super::html::{Cell, note};
+use crate::control::views::clients::ClientRow;
 use crate::types::{ServerId, SessionId};
 
 /// The URL path for ending a session.
@@ -61,7 +64,7 @@ impl Action {
             Action::EndSession(_) => "end…",
             Action::Transfer(_) => "make leader…",
         };
-        Cell::Link { target: self.target(), text }
+        Cell::Link { target: self.target(), text: text.to_owned() }
     }
 
     /// Renders the confirmation page: a description of the consequences and a button that performs the
@@ -72,10 +75,7 @@ impl Action {
                 "The session's ephemeral znodes will be deleted, so its client will lose its locks. \
                  This cannot be undone."
             }
-            Action::Transfer(_) => {
-                "Writes will pause for a few milliseconds and clients will reconnect. Their sessions \
-                 remain valid."
-            }
+            Action::Transfer(_) => "Writes will pause for a few milliseconds. All sessions remain valid.",
         });
         html! {
             (effect)
@@ -86,9 +86,41 @@ impl Action {
         }
     }
 
-    /// Renders the result of the action, with a link back to the page that offered it.
-    pub(crate) fn outcome(self, outcome: &Result<(), impl std::fmt::Display>) -> Markup {
-        let text = outcome.as_ref().map_or_else(|why| format!("Not done: {why}."), |()| "Done.".to_owned());
-        html! { p { (Cell::state(outcome.is_ok(), text)) " " a href=(self.origin()) { "Back" } } }
+    /// Renders the result of the action, with a link back to the page that offered it. After a transfer, `outcome`
+    /// has the new leader.
+    pub(crate) fn outcome(self, outcome: &Result<Option<ServerId>, impl std::fmt::Display>) -> Markup {
+        let result = match (outcome, self) {
+            (Ok(Some(leader)), Action::Transfer(to)) if *leader != to => {
+                Cell::Bad(format!("Member {} has become the leader, and not member {}.", leader.0, to.0))
+            }
+            (Ok(_), _) => Cell::Good("Done.".to_owned()),
+            (Err(why), _) => Cell::Bad(format!("Not done: {why}.")),
+        };
+        html! { p { (result) " " a href=(self.origin()) { "Back" } } }
+    }
+}
+
+/// Renders whose session the operator is about to end.
+pub(crate) fn session_to_end(row: &ClientRow, gaps: &Gaps) -> Markup {
+    html! {
+        @if row.connection.is_none() { (gaps.html("list its clients")) }
+        (client_facts(row, gaps))
+    }
+}
+
+/// Renders why an action is not offered.
+pub(crate) fn refusal(why: &impl std::fmt::Display) -> Markup {
+    html! { p.warning { "This is not possible here: " (why.to_string()) "." } }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transfer_is_done_only_if_the_chosen_member_leads() {
+        let won_by =
+            |id| Action::Transfer(ServerId(2)).outcome(&Ok::<_, String>(Some(ServerId(id)))).into_string();
+        assert!(won_by(2).contains("Done") && !won_by(3).contains("Done") && won_by(3).contains("Member 3"));
     }
 }

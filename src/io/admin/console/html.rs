@@ -3,8 +3,10 @@
 use maud::{DOCTYPE, Markup, Render, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::text::{exact, exact_path, reveal_invisible};
 use super::units;
 use crate::limits::{CONSOLE_PATH_CHARS, HTTP_HEAD_BYTES};
+use crate::types::SessionId;
 
 /// The URL path for logging out. A request to it makes the browser discard its cached password.
 pub(crate) const LOGOUT: &str = "/console/logout";
@@ -27,6 +29,11 @@ pub(crate) fn encode(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
+/// Returns the URL of the live sessions that `find` selects.
+pub(super) fn sessions_url(find: &str) -> String {
+    format!("/console/sessions?find={}", encode(find))
+}
+
 /// A value to display in a table cell or in a list of facts.
 #[derive(Debug, Clone)]
 pub(crate) enum Cell {
@@ -36,6 +43,12 @@ pub(crate) enum Cell {
     Number(String),
     /// An ID or a timestamp, which is never wrapped across lines.
     Code(String),
+    /// A path that need not lead to a znode.
+    Path(String),
+    /// A link to the session with this ID.
+    Session(i64),
+    /// Values with a line each.
+    List(Vec<Cell>),
     /// A link to a znode in the tree browser.
     Znode {
         path: String,
@@ -43,7 +56,7 @@ pub(crate) enum Cell {
     },
     Link {
         target: String,
-        text: &'static str,
+        text: String,
     },
     /// A deadline, in milliseconds from now. The page's script counts it down.
     Countdown(i64),
@@ -63,6 +76,21 @@ impl Cell {
 
     pub(crate) fn optional(text: Option<impl Into<String>>) -> Cell {
         text.map_or(Cell::Empty, Cell::text)
+    }
+
+    /// Links to a session that is given as text.
+    pub(crate) fn session(id: &str) -> Cell {
+        let number = id.strip_prefix("0x").and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        number.map_or_else(|| Cell::text(id), |id| Cell::Session(id.cast_signed()))
+    }
+
+    pub(crate) fn member(id: Option<u64>) -> Cell {
+        Cell::optional(id.map(|id| id.to_string()))
+    }
+
+    pub(crate) fn list(cells: impl IntoIterator<Item = Cell>) -> Cell {
+        let cells: Vec<Cell> = cells.into_iter().collect();
+        if cells.is_empty() { Cell::Empty } else { Cell::List(cells) }
     }
 
     pub(crate) fn count(n: u64) -> Cell {
@@ -86,15 +114,23 @@ impl Render for Cell {
     fn render(&self) -> Markup {
         match self {
             Cell::Empty => html! {},
-            Cell::Text(text) | Cell::Number(text) => html! { (text) },
+            Cell::Text(text) => exact(text),
+            Cell::Number(text) => html! { (text) },
+            Cell::Path(path) => exact_path(path),
+            Cell::Session(id) => {
+                html! { a.id href=(sessions_url(&SessionId(*id).to_string())) { (SessionId(*id).to_string()) } }
+            }
+            Cell::List(cells) => {
+                html! { @for (at, cell) in cells.iter().enumerate() { @if at > 0 { br; } (cell) } }
+            }
             Cell::Code(text) => html! { code { (text) } },
             Cell::Znode { path, text } => znode_link(path, text),
-            Cell::Link { target, text } => html! { a.action href=(target) { (text) } },
+            Cell::Link { target, text } => html! { a href=(target) { (exact(text)) } },
             Cell::Countdown(ms) => html! {
                 span data-left=(ms) { @if *ms > 0 { "in " (units::span(*ms)) } @else { "over" } }
             },
             Cell::Good(text) => html! { span.good { (text) } },
-            Cell::Bad(text) => html! { span.bad { (text) } },
+            Cell::Bad(text) => html! { span.bad { (exact(text)) } },
             Cell::Utilization { used, limit } => {
                 let percent = used.saturating_mul(100) / (*limit).max(1);
                 html! {
@@ -108,8 +144,8 @@ impl Render for Cell {
 /// Renders a link to the znode at `path`. A very long `text` is truncated.
 fn znode_link(path: &str, text: &str) -> Markup {
     let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
-        Some((end, _)) => html! { (text.split_at(end).0) "…" },
-        None => html! { (text) },
+        Some((end, _)) => html! { (exact_path(text.split_at(end).0)) "…" },
+        None => exact_path(text),
     };
     if path.len() > HTTP_HEAD_BYTES {
         // The URL would exceed the size limit for an HTTP request head, so the link could never work.
@@ -178,6 +214,8 @@ pub(crate) struct Frame<'a> {
     /// The name of the user who is logged in.
     pub user: Option<&'a str>,
     pub can_log_out: bool,
+    /// Whether the user may search the audit records.
+    pub is_operator: bool,
     /// A label with this server's identity and role. It is `None` on pages that require no login, which show
     /// neither the label nor the navigation bar.
     pub server: Option<Cell>,
@@ -206,16 +244,16 @@ impl Frame<'_> {
                 }
                 body data-refresh=[self.refresh] {
                     (self.header())
-                    p #stale .bad hidden { "The server is not responding. This page is out of date." }
-                    main { h1 { (self.title) } (content) }
+                    p #stale .bad role="status" data-rendered=(units::date_time(self.now_ms)) hidden {}
+                    main { h1 { (exact_path(self.title)) } (content) }
                     footer.note {
                         "As of " (units::date_time(self.now_ms)) ". All times are UTC."
-                        @if let Some(seconds) = self.refresh { " Refreshes every " (seconds) " s." }
+                        @if let Some(seconds) = self.refresh { " Refreshes every " (seconds) " s." } @else { " This page does not refresh." }
                     }
                 }
             }
         };
-        escape_invisible(&page.into_string())
+        reveal_invisible(&page.into_string())
     }
 
     fn header(&self) -> Markup {
@@ -225,10 +263,10 @@ impl Frame<'_> {
                 @if let Some(server) = &self.server {
                     (server)
                     nav {
-                        @for (path, name) in NAVIGATION {
+                        @for (path, name) in NAVIGATION.into_iter().chain(self.is_operator.then_some(("/console/audit", "Audit"))) {
                             a href=(path) aria-current=[(path == self.current_path).then_some("page")] { (name) }
                         }
-                        a href={ (self.commands) "/" } { "Commands" }
+                        a href={ (self.commands) "/" } aria-current=[(self.commands == self.current_path).then_some("page")] { "Commands" }
                     }
                     span.who {
                         (self.user.unwrap_or("not logged in"))
@@ -238,23 +276,6 @@ impl Frame<'_> {
             }
         }
     }
-}
-
-/// Replaces control characters, invisible characters and bidirectional formatting characters with Unicode
-/// escapes such as `\u{202e}`.
-///
-/// HTML escaping does not change these characters, but they can make two different names look the same.
-fn escape_invisible(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        let is_invisible = matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
-        if is_invisible || (c.is_control() && !matches!(c, '\n' | '\t')) {
-            out.extend(c.escape_unicode());
-        } else {
-            out.push(c);
-        }
-    }
-    out
 }
 
 #[cfg(test)]
@@ -279,7 +300,8 @@ mod tests {
         fn text_cannot_inject_markup(text in ".{0,40}") {
             let page = |text: &str| {
                 let cells = [Cell::text(text), Cell::znode(text)];
-                Frame { title: text, ..Frame::default() }.page(&table(["a", "b"], [cells]))
+                let page = Frame { title: text, ..Frame::default() }.page(&table(["a", "b"], [cells]));
+                ["<mark>", "</mark>", "<u>", "</u>"].iter().fold(page, |page, own| page.replace(own, ""))
             };
             let hostile = page(&format!("{text}<\"\u{202e}"));
             for sign in ['<', '>', '"', '\u{202e}'] {

@@ -13,7 +13,7 @@ use crate::admin::status::ServerStatus;
 use crate::control::member_report::{MemberReport, ReportedProblem};
 use crate::metrics::Gauges;
 use crate::metrics::samples::HistoryPoint;
-use crate::types::{Now, ServerId, Zxid};
+use crate::types::{Now, ServerId, Usage, Zxid};
 use crate::version::FULL_VERSION;
 
 /// The site to which a member belongs.
@@ -97,6 +97,8 @@ pub(crate) struct Overview {
     pub history: Vec<HistoryPoint>,
     pub server: ServerStatus,
     pub gauges: Gauges,
+    /// The size of the tree, or `None` while this server is not serving.
+    pub stored: Option<Usage>,
     pub expiries: Vec<UpcomingExpiry>,
 }
 
@@ -156,20 +158,27 @@ impl Overview {
             server.max_latency
         );
         let packets = format!("{} / {}", units::count(server.received), units::count(server.sent));
-        facts(&[
-            ("Version", Cell::text(without_date(FULL_VERSION))),
+        let mut rows = vec![("Version", Cell::text(without_date(FULL_VERSION)))];
+        let Some(stored) = self.stored else {
+            return html! {
+                (facts(&rows))
+                (note("This server is not serving, so its znodes, sessions and last transaction are unknown."))
+            };
+        };
+        rows.extend([
             ("Uptime", Cell::text(units::span(gauges.uptime))),
             ("Last transaction", Cell::Code(server.zxid.to_string())),
             ("Requests in flight", Cell::count(server.outstanding)),
-            ("Znodes", Cell::count(server.node_count)),
+            ("Znodes", Cell::count(stored.znodes)),
             ("Ephemerals", Cell::count(gauge(gauges.ephemerals_count))),
-            ("Data", Cell::bytes(gauge(gauges.approximate_data_size))),
+            ("Data", Cell::bytes(stored.bytes)),
             ("Sessions", Cell::count(gauge(gauges.global_sessions))),
             ("Connections", Cell::count(server.connections as u64)),
             ("Watches", Cell::count(gauge(gauges.watch_count))),
             ("Latency min / avg / max", Cell::text(latency)),
             ("Packets received / sent", Cell::text(packets)),
-        ])
+        ]);
+        facts(&rows)
     }
 }
 

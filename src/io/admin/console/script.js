@@ -2,9 +2,10 @@
 
 // data-left is the time that remained when the page was rendered, in milliseconds.
 let loaded = performance.now();
+let timer;
+let isComposing = false;
 
 const inWords = (ms) => {
-  if (ms <= 0) return "over";
   const s = Math.floor(ms / 1000);
   const [d, h, m] = [Math.floor(s / 86400), Math.floor(s / 3600) % 24, Math.floor(s / 60) % 60];
   if (d > 0) return `in ${d} d ${h} h`;
@@ -12,45 +13,94 @@ const inWords = (ms) => {
   return m > 0 ? `in ${m} min ${s % 60} s` : `in ${s} s`;
 };
 
+// Only the server can say that a deadline has passed, because a heartbeat may have moved it since.
 const countDown = () => {
+  const isStale = document.querySelector("#stale")?.hidden === false;
   for (const element of document.querySelectorAll("[data-left]")) {
-    element.textContent = inWords(Number(element.dataset.left) - (performance.now() - loaded));
+    if (Number(element.dataset.left) <= 0) continue;
+    const left = Number(element.dataset.left) - (performance.now() - loaded);
+    element.textContent = left > 0 && !isStale ? inWords(left) : "unknown";
   }
 };
 
-const show = (html) => {
-  document.body = new DOMParser().parseFromString(html, "text/html").body;
-  loaded = performance.now();
+const showNotice = (reason) => {
+  const notice = document.querySelector("#stale");
+  notice.textContent = `${reason} This page is out of date: it shows the state of ${notice.dataset.rendered} UTC.`;
+  notice.hidden = false;
+  countDown();
 };
 
-// Replacing the page would lose what the user has typed, selected or scrolled to.
+// Rows come and go, so a control is recognized by what it does, and not by its position.
+const controlsByKey = () => {
+  const counts = new Map();
+  const keyed = [...document.querySelectorAll("a, input, button, pre, .scroll")].map((element) => {
+    const kind = [element.tagName, element.getAttribute("href"), element.name].join(" ");
+    counts.set(kind, (counts.get(kind) ?? 0) + 1);
+    return [`${kind} ${counts.get(kind)}`, element];
+  });
+  return new Map(keyed);
+};
+
+const stateOf = (element) => ({
+  hasFocus: element === document.activeElement,
+  scroll: [element.scrollLeft, element.scrollTop],
+  typed: element.type === "text" ? element.value : undefined,
+  caret: [element.selectionStart, element.selectionEnd, element.selectionDirection],
+});
+
+const restore = (element, { hasFocus, scroll, typed, caret }) => {
+  if (typed !== undefined) element.value = typed;
+  if (hasFocus) element.focus({ preventScroll: true });
+  if (hasFocus && typed !== undefined) element.setSelectionRange(...caret);
+  element.scrollTo(...scroll);
+};
+
+const show = (html) => {
+  const states = new Map([...controlsByKey()].map(([key, element]) => [key, stateOf(element)]));
+  const position = [scrollX, scrollY];
+  document.body = new DOMParser().parseFromString(html, "text/html").body;
+  loaded = performance.now();
+  for (const [key, element] of controlsByKey()) if (states.has(key)) restore(element, states.get(key));
+  scrollTo(...position);
+};
+
+// A selection in the page and an unfinished character cannot be carried over.
 const isInUse = () =>
-  document.activeElement instanceof HTMLInputElement ||
-  String(getSelection()) !== "" ||
-  [...document.querySelectorAll("pre, .scroll")].some((element) => element.scrollTop > 0);
+  isComposing || (String(getSelection()) !== "" && !(document.activeElement instanceof HTMLInputElement));
 
 const refresh = async () => {
   const body = document.body;
-  if (!body.dataset.refresh) return;
-  if (!document.hidden && !isInUse()) {
-    try {
-      // location.href may contain a user and a password, which fetch refuses.
-      const url = location.origin + location.pathname + location.search;
-      const reply = await fetch(url, { signal: AbortSignal.timeout(15000) });
+  if (!body.dataset.refresh || document.hidden) return;
+  try {
+    // location.href may contain a user and a password, which fetch refuses.
+    const url = location.origin + location.pathname + location.search;
+    const reply = await fetch(url, { signal: AbortSignal.timeout(15000) });
+    const html = await reply.text();
+    if (body !== document.body || !body.dataset.refresh) return;
+    if (reply.status === 401 || reply.status === 403) {
       // Repeating a refused login would only fill the audit log.
-      if (reply.status === 401) delete body.dataset.refresh;
-      if (!reply.ok) throw new Error(reply.statusText);
-      const html = await reply.text();
-      if (body.dataset.refresh && !isInUse()) show(html);
-    } catch {
-      body.querySelector("#stale").hidden = false;
-    }
+      delete body.dataset.refresh;
+      showNotice("The server no longer accepts your login.");
+    } else if (!reply.ok) showNotice(`The server has answered with status ${reply.status}.`);
+    else if (isInUse()) showNotice("Refreshing is paused while text is selected.");
+    else show(html);
+  } catch {
+    if (body.dataset.refresh) showNotice("The server is not responding.");
   }
   scheduleRefresh();
 };
 
 const scheduleRefresh = () => {
-  if (document.body.dataset.refresh) setTimeout(refresh, 1000 * Number(document.body.dataset.refresh));
+  clearTimeout(timer);
+  if (document.body.dataset.refresh) timer = setTimeout(refresh, 1000 * Number(document.body.dataset.refresh));
+};
+
+// A hidden page does not refresh.
+const catchUp = () => {
+  if (document.hidden || !document.body.dataset.refresh) return;
+  if (performance.now() - loaded < 1000 * Number(document.body.dataset.refresh)) return scheduleRefresh();
+  showNotice("Refreshing.");
+  refresh();
 };
 
 // A browser keeps a password until another one is accepted, so this replaces it with one that has no role.
@@ -66,5 +116,8 @@ const logOut = (event) => {
 };
 
 document.addEventListener("click", logOut);
+document.addEventListener("visibilitychange", catchUp);
+document.addEventListener("compositionstart", () => (isComposing = true));
+document.addEventListener("compositionend", () => (isComposing = false));
 setInterval(countDown, 1000);
 scheduleRefresh();

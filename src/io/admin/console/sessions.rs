@@ -3,37 +3,26 @@
 use maud::{Markup, html};
 
 use super::action::Action;
-use super::html::{Cell, encode, note, pager, table};
+use super::audit::AuditForm;
+use super::clients::{self, client_facts};
+use super::gaps::Gaps;
+use super::html::{Cell, encode, note, pager};
 use super::units;
-use crate::control::member_report::{
-    ConnectedSession, EndedSession, LastHeard, PageCursor, SessionList, SessionQuery,
-};
+use super::watches::watches_url;
+use crate::control::member_report::{EndedSession, LastHeard, PageCursor, SessionList};
+use crate::control::views::clients::ClientRow;
 use crate::types::SessionId;
 
-/// Each list with its value of the `show` URL parameter and the title of its tab.
-const LISTS: [(SessionList, &str, &str); 3] = [
-    (SessionList::Live, "live", "Live"),
-    (SessionList::Ended, "ended", "Expired or ended"),
-    (SessionList::Closed, "closed", "Closed by the client"),
+/// Each list with its value of the `show` URL parameter and the title of its tab. `None` is that of the live sessions.
+const LISTS: [(Option<SessionList>, &str, &str); 3] = [
+    (None, "live", "Live"),
+    (Some(SessionList::Ended), "ended", "Expired or ended"),
+    (Some(SessionList::Closed), "closed", "Closed by the client"),
 ];
 
-/// Returns the list that a value of the `show` URL parameter selects.
+/// Returns the list of ended sessions that a value of the `show` URL parameter selects.
 pub(crate) fn list_named(name: &str) -> Option<SessionList> {
-    LISTS.iter().find(|(_, parameter, _)| *parameter == name).map(|(list, _, _)| *list)
-}
-
-/// One row in the list of live sessions.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct LiveLine {
-    pub id: SessionId,
-    /// The member to which the client is connected. It is `None` on a standalone server, and if no member
-    /// reported a connection.
-    pub member: Option<u64>,
-    pub connection: Option<ConnectedSession>,
-    pub timeout_ms: Option<i64>,
-    pub ephemerals: u64,
-    /// The time until the session expires unless the client makes contact, in milliseconds.
-    pub left_ms: Option<i64>,
+    LISTS.iter().find(|(_, parameter, _)| *parameter == name).and_then(|(list, _, _)| *list)
 }
 
 /// One row in the list of ended sessions.
@@ -44,75 +33,128 @@ pub(crate) struct EndedLine {
     pub session: EndedSession,
 }
 
+#[derive(Debug)]
+pub(crate) enum SessionRows {
+    Live(Vec<ClientRow>),
+    Ended(SessionList, Vec<EndedLine>),
+}
+
 /// All data that one page of a session list displays.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct SessionsPage {
-    pub query: SessionQuery,
-    /// The number of sessions in the replicated table.
-    pub total: u64,
-    pub live: Vec<LiveLine>,
-    pub ended: Vec<EndedLine>,
+    pub find: String,
+    pub is_first: bool,
+    /// The number of sessions in the replicated table, unless this member is not serving.
+    pub total: Option<u64>,
+    pub rows: SessionRows,
     /// The cursor of the last row, if there is a next page.
     pub next: Option<PageCursor>,
-    /// The members whose clients are missing from the list, each with the reason.
-    pub missing: Vec<(u64, String)>,
-    /// Whether the user may end sessions.
-    pub can_end_sessions: bool,
+    pub gaps: Gaps,
+    /// Whether the user may end sessions and see audit records.
+    pub is_operator: bool,
 }
 
 impl SessionsPage {
+    fn url(&self, list: &str) -> String {
+        format!("/console/sessions?show={list}&find={}", encode(&self.find))
+    }
+
     pub(crate) fn html(&self) -> Markup {
-        let query = &self.query;
-        let url = |list: &str| format!("/console/sessions?show={list}&find={}", encode(&query.find));
-        let current = LISTS.iter().find(|(list, _, _)| *list == query.list).map_or("", |(_, name, _)| name);
-        let next = self.next.map(|last| format!("{}&after={}", url(current), last.parameter()));
+        let (shown, table) = match &self.rows {
+            SessionRows::Live(rows) => (None, self.live_table(rows)),
+            SessionRows::Ended(list, rows) => (Some(*list), self.ended_table(rows)),
+        };
+        let current = LISTS.iter().find(|(list, _, _)| *list == shown).map_or("", |(_, name, _)| name);
+        let next = self.next.map(|last| format!("{}&after={}", self.url(current), last.parameter()));
         html! {
             nav.tabs {
                 @for (list, name, title) in LISTS {
-                    a href=(url(name)) aria-current=[(list == query.list).then_some("page")] {
-                        (title) @if list == SessionList::Live { " (" (units::count(self.total)) ")" }
+                    a href=(self.url(name)) aria-current=[(list == shown).then_some("page")] {
+                        (title) @if let (None, Some(total)) = (list, self.total) { " (" (units::count(total)) ")" }
                     }
                 }
             }
             form action="/console/sessions" method="get" {
                 input type="hidden" name="show" value=(current);
-                input name="find" value=(query.find) placeholder="id, address or identity" aria-label="Search";
+                input name="find" value=(self.find) placeholder="id, address, identity or /path" aria-label="Search";
                 button { "Find" }
             }
-            @for (member, why) in &self.missing {
-                p.warning { "Member " (member) " did not list its clients: " (why) "." }
-            }
-            @if query.list == SessionList::Live { (self.live_table()) } @else { (self.ended_table()) }
-            (pager(query.after.map(|_| url(current)), next))
+            (self.gaps.html("list its clients"))
+            (table)
+            (pager((!self.is_first).then(|| self.url(current)), next))
         }
     }
 
-    fn live_table(&self) -> Markup {
-        // If a member did not report, a session without a known connection may be connected to that member.
-        let absent = if self.missing.is_empty() { "not connected" } else { "unknown" };
-        let rows = self.live.iter().map(|line| {
-            let connection = line.connection.as_ref();
+    fn live_table(&self, sessions: &[ClientRow]) -> Markup {
+        if let [row] = sessions
+            && self.find == SessionId(row.session).to_string()
+        {
+            return self.one_session(row);
+        }
+        let is_by_path = self.find.starts_with('/');
+        let rows = sessions.iter().map(|row| {
             [
-                Cell::Code(line.id.to_string()),
-                Cell::optional(line.member.map(|id| id.to_string())),
-                Cell::text(connection.map_or(absent, |connection| &connection.client)),
-                Cell::optional(connection.and_then(|connection| connection.identity.as_deref())),
-                duration(line.timeout_ms),
-                Cell::count(line.ephemerals),
-                connection.map_or(Cell::Empty, |connection| Cell::count(connection.watches)),
-                line.left_ms.map_or(Cell::Empty, Cell::Countdown),
-                if self.can_end_sessions { Action::EndSession(line.id).link() } else { Cell::Empty },
+                Cell::Session(row.session),
+                Cell::member(row.member),
+                clients::address(row, &self.gaps),
+                clients::identities(row),
+                clients::request_rate(row),
+                Cell::count(row.ephemerals),
+                row.connection.as_ref().map_or(Cell::Empty, |connection| Cell::count(connection.watches)),
+                if is_by_path { clients::paths(&row.owned) } else { Cell::Empty },
+                clients::paths(&row.watched),
+                row.left_ms.map_or(Cell::Empty, Cell::Countdown),
+                if self.is_operator {
+                    Action::EndSession(SessionId(row.session)).link()
+                } else {
+                    Cell::Empty
+                },
             ]
         });
+        let heads = [
+            "Session",
+            "Member",
+            "Client",
+            "Identity",
+            "Requests/s",
+            "Ephemerals",
+            "Watches",
+            "Owns",
+            "Watching",
+            "Expires",
+            "",
+        ];
         html! {
-            (table(["Session", "Member", "Client", "Identity", "Timeout", "Ephemerals", "Watches", "Expires", ""], rows))
-            (note("A session expires at the time shown unless its client makes contact first. Every \
-                 heartbeat resets the timeout."))
+            (self.gaps.table(heads, rows))
+            @if !sessions.is_empty() {
+                (note("A session expires at the time shown unless its client makes contact first. Every \
+                     heartbeat resets the timeout."))
+            } @else if !self.find.is_empty() {
+                p.note {
+                    "A session that has ended is among the " a href=(self.url("ended")) { "expired" }
+                    " or the " a href=(self.url("closed")) { "closed" } " ones."
+                }
+            }
         }
     }
 
-    fn ended_table(&self) -> Markup {
-        let rows = self.ended.iter().map(|EndedLine { member, session }| {
+    fn one_session(&self, row: &ClientRow) -> Markup {
+        html! {
+            (client_facts(row, &self.gaps))
+            p.pager {
+                a href=(watches_url(&self.find)) { "Its watches" }
+                @if self.is_operator {
+                    @if let Some(identity) = row.identities.first() {
+                        a href=(AuditForm { identity, ..AuditForm::default() }.url()) { "Audit records of its identity" }
+                    }
+                    (Action::EndSession(SessionId(row.session)).link())
+                }
+            }
+        }
+    }
+
+    fn ended_table(&self, sessions: &[EndedLine]) -> Markup {
+        let rows = sessions.iter().map(|EndedLine { member, session }| {
             let heard = session.last_heard().map(|heard| {
                 let about = if matches!(heard, LastHeard::AtTheLatest(_)) { "about " } else { "" };
                 let silence = units::short_span(session.ended_ms.saturating_sub(heard.wall_ms()));
@@ -123,21 +165,28 @@ impl SessionsPage {
                 Cell::Code(units::date_time(session.ended_ms)),
                 Cell::text(session.cause.to_string()),
                 Cell::optional(heard),
-                duration(session.timeout_ms.map(i64::from)),
-                Cell::optional(member.map(|id| id.to_string())),
+                session.timeout_ms.map_or(Cell::Empty, |ms| Cell::Number(units::short_span(ms.into()))),
+                Cell::member(*member),
                 Cell::text(session.client.as_deref().unwrap_or("unknown")),
                 Cell::optional(session.identity.as_deref()),
-                Cell::optional(session.ephemeral.as_deref()),
+                session.ephemeral.clone().map_or(Cell::Empty, Cell::Path),
             ]
         });
+        let heads = [
+            "Session",
+            "Ended",
+            "Reason",
+            "Last heard",
+            "Timeout",
+            "Member",
+            "Client",
+            "Identity",
+            "Ephemeral",
+        ];
         html! {
-            (table(["Session", "Ended", "Reason", "Last heard", "Timeout", "Member", "Client", "Identity", "Ephemeral"], rows))
-            (note("If a session owned znodes, the column Ephemeral shows one of them. A member forgets \
-                 ended sessions when it restarts."))
+            (self.gaps.table(heads, rows))
+            (note("If a session owned znodes, the column Ephemeral shows one of them. This list has the sessions \
+                 that ended since a member was last started; oxkeeper history also finds older ones."))
         }
     }
-}
-
-fn duration(ms: Option<i64>) -> Cell {
-    ms.map_or(Cell::Empty, |ms| Cell::Number(units::short_span(ms)))
 }

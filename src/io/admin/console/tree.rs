@@ -5,10 +5,15 @@
 
 use maud::{Markup, html};
 
-use super::html::{Cell, encode, facts, note, pager, table};
+use super::clients::client_facts;
+use super::gaps::Gaps;
+use super::html::{Cell, encode, facts, note, pager, sessions_url, table};
+use super::text::exact_path;
 use super::units;
+use super::watches::watches_url;
+use crate::control::views::clients::ClientRow;
 use crate::limits::{CONSOLE_PATH_CHARS, CONSOLE_ROWS};
-use crate::types::audit_event::ZnodeAuditRecords;
+use crate::types::path::PathError;
 use crate::types::{Acl, Owner, SessionId, Stat, perms};
 
 /// Maximum total length of the paths in the links to a znode's ancestors, in bytes. Beyond it, only the
@@ -23,6 +28,9 @@ const CONSOLE_JSON_DEPTH: usize = 16;
 /// The parts of a znode that the user is allowed to see.
 #[derive(Debug, Clone)]
 pub(crate) enum ZnodeView {
+    /// The server is not serving.
+    Unknown,
+    Invalid(PathError),
     Missing,
     /// The znode exists, but its ACL does not allow the user to read it.
     Forbidden {
@@ -72,36 +80,59 @@ pub(crate) struct SearchResults<'a> {
     pub truncated: bool,
 }
 
-/// Renders the most recent audit records of a znode.
-pub(crate) fn audit_trail(records: &ZnodeAuditRecords) -> Markup {
-    let rows = records.newest.iter().map(|record| {
-        [&record.time, &record.who, &record.address, &record.operation, &record.result]
-            .map(|text| Cell::text(&**text))
-    });
+/// Renders the session that owns an ephemeral znode.
+pub(crate) fn holder(id: SessionId, row: Option<&ClientRow>, gaps: &Gaps) -> Markup {
     html! {
-        h2 { "Audit trail" }
-        (table(["Time", "User", "Address", "Operation", "Result"], rows))
-        @if records.truncated { (note("There may be older records in the audit files.")) }
+        h2 { "Held by" }
+        @if row.is_none_or(|row| row.connection.is_none()) { (gaps.html("list its clients")) }
+        @if let Some(row) = row { (client_facts(row, gaps)) } @else { p { (Cell::Session(id.0)) } }
     }
+}
+
+/// Renders a link to the path that the user has probably meant, if `path` has stray spaces or slashes.
+fn suggestion(path: &str) -> Markup {
+    let names: Vec<&str> = path.split('/').map(str::trim).filter(|name| !name.is_empty()).collect();
+    let tidy = format!("/{}", names.join("/"));
+    html! { @if tidy != path { p { "Did you mean " (Cell::znode(&tidy)) "?" } } }
 }
 
 /// Renders the page for the znode at `path`, with the search results in `found` if there was a search.
 ///
 /// With `as_hex` the data is shown as a hex dump. Otherwise it is shown as indented JSON if possible, else as
-/// text, and as a hex dump only if it is not UTF-8.
-pub(crate) fn tree(path: &str, znode: &ZnodeView, as_hex: bool, found: Option<&SearchResults<'_>>) -> Markup {
+/// text, and as a hex dump only if it is binary. `holder` is the section about the owner of an ephemeral znode.
+pub(crate) fn tree(
+    path: &str,
+    znode: &ZnodeView,
+    as_hex: bool,
+    found: Option<&SearchResults<'_>>,
+    holder: &Markup,
+) -> Markup {
     html! {
         p { (breadcrumbs(path)) }
         (forms(path, found.map_or("", |found| found.substring)))
         @if let Some(found) = found {
-            h2 { "Search results under " (path) }
+            h2 { "Search results under " (exact_path(path)) }
             div.scroll { (table(["Znode"], found.paths.iter().map(|path| [Cell::znode(path)]))) }
             @if found.truncated { (note("There may be more matches. Search from a deeper znode, or enter more of the name.")) }
         }
+        @if !matches!(znode, ZnodeView::Invalid(_)) {
+            p.pager {
+                a href=(watches_url(path)) { "Who watches this?" }
+                a href=(sessions_url(path)) { "Sessions that own or watch znodes here" }
+            }
+        }
+        (holder)
         @match znode {
-            ZnodeView::Missing => { (note("There is no such znode.")) }
+            ZnodeView::Unknown => {
+                p.warning {
+                    "This server is not serving, so it does not know whether this znode exists. "
+                    a href="/" { "See the state of the ensemble" } "."
+                }
+            }
+            ZnodeView::Invalid(why) => { p.warning { "This is not a valid path: " (why.to_string()) "." } (suggestion(path)) }
+            ZnodeView::Missing => { (note("There is no such znode.")) (suggestion(path)) }
             ZnodeView::Forbidden { acl } => {
-                (note("The znode's ACL does not allow you to read it. Log in as a user who has read \
+                (note("An ACL or a policy does not allow you to read this znode. Log in as a user who has read \
                      permission, or use oxkeeper shell."))
                 @if let Some(acl) = acl { h2 { "ACL" } (acl_table(acl)) }
             }
@@ -141,14 +172,18 @@ fn children_table(path: &str, page: &ChildPage, total: u64) -> Markup {
         @if page.skipped > 0 || page.has_more {
             form action="/console/tree#children" method="get" {
                 input type="hidden" name="path" value=(path);
-                input name="after" placeholder="beginning of a name" aria-label="Beginning of a name";
+                input name="from" placeholder="beginning of a name" aria-label="Beginning of a name";
                 button { "Skip to" }
             }
             @if !page.children.is_empty() {
                 p.note { (units::count(page.skipped + 1)) " to " (units::count(last)) " of " (units::count(total)) " are shown" }
             }
         }
-        div.compact { (table(["Name", "Size", "Children", "Kind"], rows)) }
+        @if page.children.is_empty() && page.skipped > 0 {
+            (note("All names sort before this one."))
+        } @else {
+            div.compact { (table(["Name", "Size", "Children", "Kind"], rows)) }
+        }
         (pager((page.skipped > 0).then(|| url("")), next))
     }
 }
@@ -207,26 +242,33 @@ fn forms(path: &str, part: &str) -> Markup {
 /// Renders a znode's data. `data` may be only a prefix of it, and `length` is its full size in bytes.
 fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Markup {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return note("none") };
-    let shown = match std::str::from_utf8(data) {
-        _ if as_hex => hex(data),
-        Ok(text) => indent_json(text).unwrap_or_else(|| text.to_owned()),
-        // The data is valid UTF-8 except for an incomplete character at the end, which can happen when it is
-        // truncated for display. Show the valid part as text.
-        Err(e) if e.error_len().is_none() => {
-            String::from_utf8_lossy(data.get(..e.valid_up_to()).unwrap_or(&[])).into_owned()
-        }
-        Err(_) => hex(data),
-    };
     let length = u64::from(length.unsigned_abs());
+    let is_cut = (data.len() as u64) < length;
+    let text = as_text(data, is_cut);
+    let shown_text = text.filter(|_| !as_hex);
+    let json = shown_text.and_then(indent_json);
+    let shown = json.clone().or(shown_text.map(str::to_owned)).unwrap_or_else(|| hex(data));
     let (other, name) = if as_hex { ("", "as text") } else { ("&as=hex", "as bytes") };
     html! {
-        pre { (shown) }
+        // A browser drops the first line feed of this element.
+        pre { @if shown.starts_with('\n') { "\n" } (shown) }
         p.note {
-            @if (data.len() as u64) < length { "the first " (units::bytes(data.len() as u64)) " of " }
-            (units::bytes(length)) " · "
-            a href={ "/console/tree?path=" (encode(path)) (other) } { (name) }
+            @if is_cut { "the first " (units::bytes(data.len() as u64)) " of " }
+            (units::bytes(length))
+            @if json.is_some() { ", shown with other white space" }
+            @else if !is_cut && shown_text.is_some_and(|text| text.ends_with(char::is_whitespace)) { ", ending in white space" }
+            @if text.is_some() { " · " a href={ "/console/tree?path=" (encode(path)) (other) } { (name) } }
         }
     }
+}
+
+/// Returns `data` unless it is binary. If it `is_cut`, its last character may be incomplete.
+fn as_text(data: &[u8], is_cut: bool) -> Option<&str> {
+    let text = match std::str::from_utf8(data) {
+        Err(e) if is_cut && e.error_len().is_none() => std::str::from_utf8(data.get(..e.valid_up_to())?),
+        whole => whole,
+    };
+    text.ok().filter(|text| !text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\r' | '\t')))
 }
 
 /// Reformats a JSON object or array with one value per line. Returns `None` if the text is anything else, or
@@ -361,7 +403,7 @@ fn permission_letters(of: i32) -> String {
 fn stat_facts(stat: &Stat, owner: Owner) -> Markup {
     let zxid = |zxid: i64| Cell::Code(format!("0x{zxid:x}"));
     let versions = format!("{} / {} / {}", stat.version, stat.cversion, stat.aversion);
-    let mut rows = vec![
+    facts(&[
         ("Kind", Cell::text(kind(owner))),
         ("Created", Cell::text(units::date_time(stat.ctime))),
         ("Changed", Cell::text(units::date_time(stat.mtime))),
@@ -370,13 +412,7 @@ fn stat_facts(stat: &Stat, owner: Owner) -> Markup {
         ("mzxid", zxid(stat.mzxid)),
         ("pzxid", zxid(stat.pzxid)),
         ("Version / cversion / aversion", Cell::text(versions)),
-    ];
-    if let Owner::Session(id) = owner {
-        let target = format!("/console/sessions?find={}", SessionId(id));
-        rows.push(("Ephemeral owner", Cell::Code(SessionId(id).to_string())));
-        rows.push(("Owner's client", Cell::Link { target, text: "show the session" }));
-    }
-    facts(&rows)
+    ])
 }
 
 #[cfg(test)]
@@ -391,8 +427,11 @@ mod tests {
         assert!(
             data_html(Some("gr\u{fc}".as_bytes().get(..3).unwrap_or_default()), 4).contains("<pre>gr</pre>")
         );
+        assert!(data_html(Some(&[0, 0, 0, 0xc8]), 4).contains("00 00 00 c8"));
+        assert!(data_html(Some(b"gr\xc3"), 3).contains("67 72 c3"));
+        assert!(data_html(Some(b"\na"), 2).contains("<pre>\n\na</pre>"));
         assert!(data_html(None, 0).contains("none"));
-        let html = tree("/a/<b>", &ZnodeView::Missing, false, None).into_string();
+        let html = tree("/a/<b>", &ZnodeView::Missing, false, None, &html! {}).into_string();
         assert!(!html.contains("<b>") && html.contains("%3Cb%3E"), "{html}");
     }
 

@@ -32,7 +32,7 @@ pub fn bytes(n: u64) -> String {
 }
 
 /// Formats a number with about three significant digits and without trailing zeros.
-pub(crate) fn decimal(value: f64) -> String {
+pub fn decimal(value: f64) -> String {
     let text = match value {
         100.0.. => return count(value.round() as u64),
         10.0.. => format!("{value:.1}"),

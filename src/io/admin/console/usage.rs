@@ -1,21 +1,26 @@
-//! The console's Usage and Watches pages, which show the load that clients put on this server: their
-//! requests, their use of the configured limits, the largest subtrees, and their watches.
+//! The console's Usage page, which shows the load that clients put on the ensemble: their requests, their use of the
+//! configured limits, and the largest subtrees.
 
 use maud::{Markup, html};
 
-use super::html::{Cell, note, table};
+use super::clients;
+use super::gaps::Gaps;
+use super::html::{Cell, note, sessions_url, table};
 use super::units;
 use crate::admin::facts::UsageFacts;
-use crate::admin::status::DataWatchCounts;
+use crate::control::views::clients::ClientRow;
 use crate::limits::{TOP_PRINTED, TOP_WINDOW_SECONDS};
 use crate::types::load::{Load, LoadReport, LoadTable};
+use crate::types::text::counted;
 use crate::types::usage::LargeZnode;
 
-/// The load that clients put on this server.
+/// The load that clients put on the ensemble.
 #[derive(Debug, Default)]
 pub(crate) struct ClientLoad {
     pub report: LoadReport,
-    pub limits: Vec<LimitLine>,
+    /// The sessions with the most requests.
+    pub sessions: Vec<ClientRow>,
+    pub gaps: Gaps,
 }
 
 /// The current use of one configured limit, that is, of all `limit.<name>.*` keys with the same name.
@@ -60,28 +65,56 @@ impl Unit {
     }
 }
 
-/// Renders the Usage page.
-pub(crate) fn usage(facts: &UsageFacts, demand: &ClientLoad) -> Markup {
+/// Renders the Usage page. `local` is `None` while this server is not serving.
+pub(crate) fn usage(demand: &ClientLoad, local: Option<(&UsageFacts, &[LimitLine])>) -> Markup {
+    let ClientLoad { report, sessions, gaps } = demand;
+    let client = |name: &str| {
+        let target = sessions_url(name.strip_prefix("ip:").unwrap_or(name));
+        Cell::Link { target, text: name.to_owned() }
+    };
     html! {
-        h2 { "Limits" }
-        (limits(&demand.limits))
+        (gaps.html("report its load"))
+        h2 { "Busiest sessions" }
+        (busiest_sessions(sessions, gaps))
         h2 { "Busiest clients and paths" }
-        (busiest("Principal", &demand.report.principals, LOAD_HEADINGS.len()))
-        (busiest("Address", &demand.report.addresses, LOAD_HEADINGS.len()))
-        (busiest("Top-level subtree", &demand.report.top_level, PATH_COLUMNS))
-        (busiest("Subtree", &demand.report.subtrees, PATH_COLUMNS))
-        p.note {
-            "Rates are estimated averages over the last " (TOP_WINDOW_SECONDS) " seconds on this server. "
-            "Run oxkeeper top to see the whole ensemble."
+        (busiest("Principal", &report.principals, LOAD_HEADINGS.len(), client, gaps))
+        @if report.principals.row_count() > 0 {
+            (busiest("Address", &report.addresses, LOAD_HEADINGS.len(), client, gaps))
         }
-        h2 { "Largest subtrees" }
-        (stored(facts))
-        h2 { "Znodes closest to jute.maxbuffer (" (units::bytes(facts.max_buffer)) ")" }
-        (large("Largest data", &facts.large.data, facts.max_buffer))
-        (large("Longest lists of children", &facts.large.lists, facts.max_buffer))
-        (note("A client drops its connection if a reply exceeds jute.maxbuffer. Sizes below 4 kB are not \
-             listed."))
+        @if report.top_level.row_count() > 0 {
+            (busiest("Top-level subtree", &report.top_level, PATH_COLUMNS, Cell::znode, gaps))
+            (busiest("Subtree", &report.subtrees, PATH_COLUMNS, Cell::znode, gaps))
+        }
+        p.note { "Rates are estimated averages over the last " (TOP_WINDOW_SECONDS) " seconds." }
+        @if let Some((facts, lines)) = local {
+            h2 { "Limits on this server" }
+            (limits(lines))
+            h2 { "Largest subtrees" }
+            (stored(facts))
+            h2 { "Znodes closest to jute.maxbuffer (" (units::bytes(facts.max_buffer)) ")" }
+            (large("Largest data", &facts.large.data, facts.max_buffer))
+            (large("Longest lists of children", &facts.large.lists, facts.max_buffer))
+            (note("A client drops its connection if a reply exceeds jute.maxbuffer. Sizes below 4 kB are not \
+                 listed."))
+        } @else {
+            (note("This server is not serving, so the sizes of subtrees and the use of limits are unknown."))
+        }
     }
+}
+
+fn busiest_sessions(sessions: &[ClientRow], gaps: &Gaps) -> Markup {
+    let rows = sessions.iter().filter_map(|row| {
+        let connection = row.connection.as_ref().filter(|connection| connection.requests_per_minute > 0)?;
+        Some([
+            Cell::Session(row.session),
+            clients::identities(row),
+            clients::address(row, gaps),
+            Cell::member(row.member),
+            clients::request_rate(row),
+            Cell::count(connection.watches),
+        ])
+    });
+    gaps.table(["Session", "Identity", "Client", "Member", "Requests/s", "Watches"], rows)
 }
 
 /// The headings of [`load_figures`].
@@ -104,15 +137,21 @@ pub fn load_figures(load: &Load) -> [String; 7] {
     ]
 }
 
-fn busiest(title: &str, loads: &LoadTable, columns: usize) -> Markup {
+fn busiest(
+    title: &str,
+    loads: &LoadTable,
+    columns: usize,
+    link: impl Fn(&str) -> Cell,
+    gaps: &Gaps,
+) -> Markup {
     let mut heads = [title; 8];
     heads[1..].copy_from_slice(&LOAD_HEADINGS);
     let rows = loads.highest(&Load::MEASURES, TOP_PRINTED).into_iter().map(|(name, load)| -> [Cell; 8] {
         let figures = load_figures(load).into_iter().take(columns).map(Cell::Number);
-        let mut cells = std::iter::once(Cell::text(name)).chain(figures);
+        let mut cells = std::iter::once(link(name)).chain(figures);
         std::array::from_fn(|_| cells.next().unwrap_or(Cell::Empty))
     });
-    table(heads, rows)
+    gaps.table(heads, rows)
 }
 
 fn limits(limits: &[LimitLine]) -> Markup {
@@ -162,7 +201,7 @@ fn stored(facts: &UsageFacts) -> Markup {
         ]
     });
     html! {
-        p { (units::count(facts.total.znodes)) " znodes with " (units::bytes(facts.total.bytes)) " of data" }
+        p { (counted(units::count(facts.total.znodes), "znode")) " with " (units::bytes(facts.total.bytes)) " of data" }
         (table(["Subtree", "Znodes", "Data", "Writes", "Sessions"], rows))
         (note(
             "The table lists the largest subtrees in the first two levels. Each row counts all \
@@ -171,29 +210,5 @@ fn stored(facts: &UsageFacts) -> Markup {
         ))
         @if facts.truncated { (note("These levels have too many znodes to scan completely, so a larger subtree may be missing \
              from the table.")) }
-    }
-}
-
-/// One row on the Watches page.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WatchLine {
-    pub path: String,
-    /// Number of sessions that have a data watch on the path.
-    pub sessions: u64,
-}
-
-/// Renders the Watches page.
-pub(crate) fn watches(summary: DataWatchCounts, lines: &[WatchLine]) -> Markup {
-    let count = |n: usize| units::count(n as u64);
-    let rows = lines.iter().map(|line| [Cell::znode(&line.path), Cell::count(line.sessions)]);
-    html! {
-        p {
-            (count(summary.connections)) " connections of this server have " (count(summary.watches))
-            " data watches on " (count(summary.paths)) " paths."
-        }
-        div.scroll { (table(["Path", "Sessions"], rows)) }
-        @if summary.paths > lines.len() {
-            p.note { (count(lines.len())) " of " (count(summary.paths)) " paths are shown" }
-        }
     }
 }

@@ -7,6 +7,7 @@
 //!   in memory.
 
 use std::collections::BTreeSet;
+use std::ops::Bound;
 
 use crate::admin::console::tree::{Child, ChildPage, ChildSummary, ZnodeView};
 use crate::auth::masked;
@@ -17,8 +18,8 @@ use crate::replica::Shared;
 use crate::server::auth::tree_reader::TreeReader;
 use crate::types::perms;
 
-/// Reads the znode at `path`, together with one page of the children whose names sort after `after`.
-pub(crate) fn znode(shared: &Shared, caller: &TreeReader<'_>, path: &str, after: &str) -> ZnodeView {
+/// Reads the znode at `path`, together with one page of the children whose names begin at `start`.
+pub(crate) fn znode(shared: &Shared, caller: &TreeReader<'_>, path: &str, start: Bound<&str>) -> ZnodeView {
     let store = shared.store();
     let Some(node) = store.tree.get(path) else {
         // A policy also hides which znodes exist.
@@ -40,7 +41,7 @@ pub(crate) fn znode(shared: &Shared, caller: &TreeReader<'_>, path: &str, after:
     drop(store);
 
     // The tree keeps children unsorted, so every page examines all of them.
-    let mut names = FirstNames::new(after, path.len());
+    let mut names = FirstNames::new(start, path.len());
     for at in (0..count).step_by(SEARCH_STEP) {
         let store = shared.store();
         // While the lock was released, the znode may have been deleted and recreated with a different ACL.
@@ -67,9 +68,9 @@ fn child(shared: &Shared, caller: &TreeReader<'_>, parent: &str, name: String) -
     Some(Child { name, summary })
 }
 
-/// Collects one page of the smallest names that sort after `after`. Names may be offered in any order.
+/// Collects one page of the smallest names from `start` on. Names may be offered in any order.
 struct FirstNames<'a> {
-    after: &'a str,
+    start: Bound<&'a str>,
     /// Length of the parent's path. It counts toward the page size once per child, because each child's link
     /// contains it.
     parent_bytes: usize,
@@ -82,12 +83,17 @@ struct FirstNames<'a> {
 }
 
 impl<'a> FirstNames<'a> {
-    fn new(after: &'a str, parent_bytes: usize) -> FirstNames<'a> {
-        FirstNames { after, parent_bytes, skipped: 0, page: BTreeSet::new(), page_bytes: 0, next_page: None }
+    fn new(start: Bound<&'a str>, parent_bytes: usize) -> FirstNames<'a> {
+        FirstNames { start, parent_bytes, skipped: 0, page: BTreeSet::new(), page_bytes: 0, next_page: None }
     }
 
     fn offer(&mut self, name: &str) {
-        if name <= self.after {
+        let is_earlier = match self.start {
+            Bound::Included(first) => name < first,
+            Bound::Excluded(last) => name <= last,
+            Bound::Unbounded => false,
+        };
+        if is_earlier {
             self.skipped += 1;
             return;
         }
@@ -116,7 +122,8 @@ mod tests {
             let names: Vec<String> = (0..333).map(|n| format!("{:03}", n * 100 % 333)).collect();
             let mut seen: Vec<String> = Vec::new();
             while seen.len() < names.len() {
-                let mut first = FirstNames::new(seen.last().map_or("", String::as_str), parent_bytes);
+                let mut first =
+                    FirstNames::new(Bound::Excluded(seen.last().map_or("", String::as_str)), parent_bytes);
                 names.iter().for_each(|name| first.offer(name));
                 assert!(
                     (1..=CONSOLE_PAGE_ROWS).contains(&first.page.len())

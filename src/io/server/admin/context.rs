@@ -1,8 +1,8 @@
 //! The parts of the running server that the admin server reports on and controls.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use crate::control::member_report::ReportedProblem;
+use crate::control::member_report::{ConsolePort, ReportedProblem};
 use crate::metrics::Metrics;
 use crate::server::admission::AdmissionControl;
 use crate::server::auth::roles::AdminRoles;
@@ -10,10 +10,10 @@ use crate::server::fair_share::FairShare;
 use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
-use crate::server::telemetry::history::HistoryService;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::problems;
 use crate::server::telemetry::status::Facts;
+use crate::server::telemetry::views::MemberViews;
 use crate::server::tls::keys::TlsKeys;
 
 /// The admin server's handles to the rest of the server. It is assembled once, at startup.
@@ -25,7 +25,8 @@ pub(crate) struct AdminContext {
     ended_sessions: Arc<EndedSessions>,
     audit: Option<Auditor>,
     roles: Arc<AdminRoles>,
-    history: Arc<HistoryService>,
+    views: Arc<MemberViews>,
+    console_port: OnceLock<ConsolePort>,
 }
 
 impl AdminContext {
@@ -37,9 +38,19 @@ impl AdminContext {
         ended_sessions: Arc<EndedSessions>,
         audit: Option<Auditor>,
         roles: Arc<AdminRoles>,
-        history: Arc<HistoryService>,
+        views: Arc<MemberViews>,
     ) -> AdminContext {
-        AdminContext { state, admission, keys, monitor, ended_sessions, audit, roles, history }
+        AdminContext {
+            state,
+            admission,
+            keys,
+            monitor,
+            ended_sessions,
+            audit,
+            roles,
+            views,
+            console_port: OnceLock::new(),
+        }
     }
 
     pub(super) fn state(&self) -> &ServerState {
@@ -54,8 +65,13 @@ impl AdminContext {
         &self.roles
     }
 
-    pub(super) fn history(&self) -> &HistoryService {
-        &self.history
+    pub(super) fn views(&self) -> &MemberViews {
+        &self.views
+    }
+
+    /// Returns where the admin server listens. It is set once the port has been opened.
+    pub(super) fn console_port(&self) -> &OnceLock<ConsolePort> {
+        &self.console_port
     }
 
     pub(super) fn keys(&self) -> &TlsKeys {

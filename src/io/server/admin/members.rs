@@ -9,6 +9,7 @@
 //! * At most [`INQUIRY_THREADS`] query threads exist at a time, even if DNS lookups hang.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::IpAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -69,7 +70,8 @@ impl MemberQuerier {
         MemberQuerier { inquiries, unsupported: Arc::default() }
     }
 
-    /// Sends `question` to all other members, and blocks until they have answered or timed out.
+    /// Sends `question` to the other members that `is_asked` accepts, runs `meanwhile`, and blocks until they have
+    /// answered or timed out.
     ///
     /// `client_port` is this server's plaintext client port. If a member has to be asked with `srvr` and its
     /// server line has no client port, it is assumed to use the same port number.
@@ -78,11 +80,15 @@ impl MemberQuerier {
         facts: &MemberFacts,
         client_port: Option<u16>,
         question: &ReportRequest,
+        is_asked: impl Fn(u64) -> bool,
+        meanwhile: impl FnOnce(),
     ) -> MemberAnswers {
         let encoded: Arc<[u8]> = serde_json::to_vec(question).unwrap_or_default().into();
         let (sender, receiver) = mpsc::channel();
         let mut answers = MemberAnswers::new();
-        for (&id, member) in facts.ensemble.members.iter().filter(|(id, _)| id.cast_signed() != facts.me.0) {
+        for (&id, member) in
+            facts.ensemble.members.iter().filter(|(id, _)| id.cast_signed() != facts.me.0 && is_asked(**id))
+        {
             answers.insert(id, Err(NoAnswer::Failed(NOT_ASKED.to_owned())));
             let Ok(permit) = QUERY_THREADS.try_acquire() else { continue };
             let port = client_port.filter(|_| !shares_host(member, facts.ensemble.members.values()));
@@ -114,6 +120,7 @@ impl MemberQuerier {
         // With this sender dropped, the loop below ends as soon as the last thread has finished.
         drop(sender);
         let deadline = Instant::now() + Duration::from_millis(INQUIRY_MS) + SRVR_TIMEOUT;
+        meanwhile();
         while let Ok((id, answer)) = receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()))
         {
             answers.insert(id, answer);
@@ -137,6 +144,8 @@ impl MemberQuerier {
                 self.unsupported.lock().insert(id, Instant::now());
                 Err(NoAnswer::Unsupported)
             }
+            // This is how an earlier release rejects a question that it does not know.
+            Err(InquiryError::Io(e)) if e.kind() == ErrorKind::UnexpectedEof => Err(NoAnswer::Unsupported),
             Err(e) => Err(NoAnswer::Failed(e.to_string())),
         }
     }

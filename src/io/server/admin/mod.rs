@@ -13,7 +13,8 @@
 //! | `shed` | the `shed_connections` command |
 //! | `probes` | health probes for orchestrators and load balancers |
 //! | `pages` | the pages of the console |
-//! | `actions` | ends a session or transfers the leadership at an operator's request |
+//! | `visit` | a request to the console, and how it asks all members |
+//! | `operations` | confirms and performs the console's actions |
 //! | `browse`, `search` | list the children of a znode, and search for znodes by name |
 //! | `limit_use` | reports how much of each limit is in use |
 //! | `members`, `reports` | query the other members, and answer their queries |
@@ -24,7 +25,6 @@
 //! clients. If the port cannot be bound and `admin.serverPort` or `admin.serverAddress` is set explicitly,
 //! startup fails. If neither is set, the server logs a warning and runs without an admin server.
 
-mod actions;
 mod advice;
 mod browse;
 pub(crate) mod context;
@@ -33,6 +33,7 @@ pub mod identity;
 mod initiator;
 mod limit_use;
 mod members;
+mod operations;
 pub mod pages;
 mod probes;
 mod reports;
@@ -43,6 +44,7 @@ mod shed;
 mod site;
 pub(crate) mod snapshots;
 pub(crate) mod source;
+mod visit;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -57,6 +59,7 @@ use crate::auth::Providers;
 use crate::auth::names::NamePolicy;
 use crate::config::Settings;
 use crate::config::settings::{AdminAuth, AdminSettings, ClientAuth, TlsSide, TlsStoreSettings};
+use crate::control::member_report::ConsolePort;
 use crate::error::ExitCode;
 use crate::kerberos::server::NoKerberosMetrics;
 use crate::kerberos::spnego::Spnego;
@@ -133,9 +136,14 @@ pub(crate) fn open(
     let spnego = admin.auth.kerberos.then(|| spnego(settings, names)).transpose()?;
     // Authentication is optional only if the port is bound to loopback and `admin.auth.*` is not configured.
     let open = !admin.auth.is_configured && is_loopback(local.ip());
+    context.console_port().get_or_init(|| ConsolePort {
+        port: local.port(),
+        has_https: tls.is_some(),
+        is_loopback: is_loopback(local.ip()),
+    });
     answer_inquiries(open);
     let site = AdminSite {
-        console: pages::Console::new(settings, inquiries),
+        console: visit::Console::new(settings, inquiries),
         context: Arc::clone(context),
         authenticator: Authenticator::new(
             &admin.auth,

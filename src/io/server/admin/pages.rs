@@ -6,56 +6,58 @@
 //!   does not count as an identity.
 //! * Every list is bounded, and the shared state is locked only for one znode or one bounded step at a time.
 
-use std::ops::ControlFlow;
-use std::sync::Arc;
+use std::ops::Bound;
 use std::time::Duration;
 
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
 use maud::{Markup, html};
 
-use super::actions;
 use super::browse;
-use super::context::AdminContext;
-use super::ensemble_view::{MemberReports, SiteMap, ensemble_problems, member_lines};
-use super::identity::{AuthenticatedUser, grants_of, is_basic};
+use super::ensemble_view::{MemberReports, ensemble_problems, member_lines};
+use super::identity::{grants_of, is_basic};
 use super::limit_use::limit_lines;
-use super::members::{MemberAnswers, MemberQuerier, NoAnswer};
+use super::members::NoAnswer;
+use super::operations::{self, Outcome};
 use super::reports;
 use super::search::search;
-use super::session_lists;
-use super::source::LiveSource;
+use super::session_lists::{self, search_text};
+use super::visit::ConsoleRequest;
 use crate::admin::console::action::Action;
+use crate::admin::console::audit::{AuditForm, audit_trail};
+use crate::admin::console::html::note;
 use crate::admin::console::overview::{EnsembleView, Overview, UpcomingExpiry};
-use crate::admin::console::sessions::{SessionsPage, list_named};
-use crate::admin::console::tree::{SearchResults, ZnodeView, audit_trail, tree};
-use crate::admin::console::usage::{ClientLoad, WatchLine, usage, watches};
+use crate::admin::console::tree::{SearchResults, ZnodeView};
+use crate::admin::console::usage::ClientLoad;
+use crate::admin::console::watches::WatchesPage;
 use crate::admin::console::{self, Cell, Frame};
 use crate::admin::facts::MemberFacts;
-use crate::admin::{AdminSource as _, ListItem, SessionsStatus, StatusSource as _};
-use crate::audit::records::of_znode;
-use crate::auth::rules::AdminRole;
-use crate::auth::{AclCaller, Identities, Providers};
-use crate::config::Settings;
+use crate::admin::{AdminSource as _, Command, SessionsStatus, StatusSource as _};
+use crate::auth::{AclCaller, Identities};
 use crate::config::quorum::MemberKind;
-use crate::control::member_report::{
-    ConsoleResponse, PageCursor, ReportRequest, ReportedProblem, SessionList, SessionQuery, Viewer,
-};
+use crate::control::member_report::{ConsoleResponse, ReportRequest, ReportedProblem};
+use crate::control::views::clients::{ClientOrder, ClientQuery};
+use crate::control::views::member_name;
+use crate::control::views::watches::{WatchFilter, WatchPosition, WatchQuery};
 use crate::history::query::{LogQuery, Subject};
-use crate::history::session::SessionRecords;
 use crate::history::timeline::Timeline;
-use crate::limits::{CONSOLE_LIST_BYTES, CONSOLE_NAME_CHARS, CONSOLE_ROWS, CONSOLE_USAGE};
-use crate::net::election::Inquiries;
-use crate::net::http::{HttpRequest, Method, Reply, ReplyBody, StatusCode, header};
+use crate::limits::{CONSOLE_PAGE_ROWS, CONSOLE_USAGE, TOP_PRINTED};
+use crate::net::http::{Method, Reply, ReplyBody, StatusCode, header};
 use crate::os::clock;
 use crate::replica::Shared;
 use crate::server::auth::tree_reader::TreeReader;
-use crate::server::telemetry::load::load_report;
-use crate::types::audit_event::ZnodeAuditRecords;
-use crate::types::{ServerRole, SessionId};
+use crate::server::runtime::actions::parse_session;
+use crate::types::audit_event::AuditQuery;
+use crate::types::{Owner, ServerRole, SessionId, path};
+
+/// The bytes of each member's audit files that the page of a znode searches, which it does with every refresh. This
+/// covers tens of thousands of records.
+const AUDIT_TRAIL_BYTES: u64 = 8 << 20;
 
 /// Time after which the console's search stops, because a segment can have several gigabytes.
 const TIMELINE_CONSOLE_MS: u64 = 2000;
 
-/// The newest log segments that the console searches. Its page is refreshed periodically, so it must be cheap.
+/// The newest log segments that the console searches.
 const TIMELINE_CONSOLE_SEGMENTS: usize = 4;
 
 /// Refresh interval, in seconds, for pages that are cheap to build.
@@ -76,6 +78,8 @@ pub enum Page {
     Tree,
     /// `/console/usage`.
     Usage,
+    /// `/console/audit`.
+    Audit,
     /// `/console/style.css`.
     Style,
     /// `/console/script.js`.
@@ -91,6 +95,7 @@ impl Page {
             "/console/watches" => Page::Watches,
             "/console/tree" => Page::Tree,
             "/console/usage" => Page::Usage,
+            "/console/audit" => Page::Audit,
             "/console/style.css" => Page::Style,
             "/console/script.js" => Page::Script,
             _ => return None,
@@ -98,338 +103,289 @@ impl Page {
     }
 }
 
-/// The console state that is kept between requests.
-pub(crate) struct Console {
-    members: MemberQuerier,
-    sites: SiteMap,
-    /// Whether inquiries are encrypted and the other member's host name is verified. Only then may an inquiry
-    /// contain a password hash.
-    has_confidential_links: bool,
-}
-
-impl Console {
-    pub(crate) fn new(settings: &Settings, inquiries: &Arc<Inquiries>) -> Console {
-        Console {
-            members: MemberQuerier::new(Arc::clone(inquiries)),
-            sites: SiteMap::new(&settings.quorum.ensemble, &settings.quorum.second_site),
-            has_confidential_links: settings.quorum.ssl_quorum && settings.tls.quorum.hostname_verification,
-        }
-    }
-}
-
-/// The context for handling one request to the console.
-pub(crate) struct ConsoleRequest<'a> {
-    pub console: &'a Console,
-    pub context: &'a AdminContext,
-    pub source: &'a LiveSource<'a>,
-    pub request: &'a HttpRequest,
-    /// The user, if the request is authenticated.
-    pub user: Option<&'a AuthenticatedUser>,
-    /// The authentication providers, for evaluating ACLs.
-    pub providers: &'a Providers,
-    /// The URL path of the admin commands.
-    pub commands: &'a str,
-}
-
-impl ConsoleRequest<'_> {
-    /// Renders a page, or returns a static asset.
-    pub(crate) fn page(&self, page: Page) -> Reply {
-        if self.request.method == Method::POST {
-            return Reply::text(
-                StatusCode::METHOD_NOT_ALLOWED,
-                "console pages accept only GET and HEAD requests\n",
-            )
-            .with(header::ALLOW, "GET, HEAD");
-        }
-        let asset = |content_type, text: &'static str| {
-            with_security_headers(Reply::new(StatusCode::OK, content_type, ReplyBody::Bytes(text.into())))
-        };
-        let path = self.parameter("path").unwrap_or("/");
-        let (title, at, refresh, content) = match page {
-            Page::Style => return asset("text/css; charset=utf-8", console::STYLE),
-            Page::Script => return asset("text/javascript; charset=utf-8", console::SCRIPT),
-            Page::Overview => ("Overview", "/", Some(REFRESH_OFTEN), self.overview().html()),
-            Page::Sessions => ("Sessions", "/console/sessions", Some(REFRESH_OFTEN), self.sessions().html()),
-            Page::Watches => ("Watches", "/console/watches", Some(REFRESH_SELDOM), watches_page(self.source)),
-            Page::Usage => ("Usage", "/console/usage", Some(REFRESH_SELDOM), self.usage()),
-            Page::Tree => (
-                path,
-                "/console/tree",
-                self.parameter("find").is_none().then_some(REFRESH_SELDOM),
-                self.tree(path),
-            ),
-        };
-        with_security_headers(Reply::html(
-            StatusCode::OK,
-            Frame { refresh, ..self.frame(title, at) }.page(&content),
-        ))
-    }
-
-    /// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
-    /// Returns the page, together with the outcome if the action was attempted.
-    pub(crate) fn action(&self, action: Action) -> (Reply, Option<Result<(), actions::ActionError>>) {
-        let outcome = (self.request.method == Method::POST).then(|| match action {
-            Action::EndSession(id) => actions::end_session(self.context.state(), id),
-            Action::Transfer(to) => actions::transfer(self.context.state(), Some(to)).map(drop),
-        });
-        let content =
-            outcome.as_ref().map_or_else(|| action.confirmation(), |outcome| action.outcome(outcome));
-        let status = if matches!(outcome, Some(Err(_))) { StatusCode::CONFLICT } else { StatusCode::OK };
-        (
-            with_security_headers(Reply::html(
-                status,
-                self.frame(&action.title(), action.origin()).page(&content),
-            )),
-            outcome,
+/// Renders a page, or returns a static asset.
+pub(super) fn page(visit: &ConsoleRequest<'_>, page: Page) -> Reply {
+    if visit.request.method == Method::POST {
+        return Reply::text(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "console pages accept only GET and HEAD requests\n",
         )
+        .with(header::ALLOW, "GET, HEAD");
     }
-
-    fn parameter(&self, name: &str) -> Option<&str> {
-        self.request.parameter(name).filter(|value| !value.trim().is_empty())
-    }
-
-    fn is_operator(&self) -> bool {
-        self.user.is_some_and(|user| user.role >= Some(AdminRole::Operate))
-    }
-
-    fn frame<'a>(&'a self, title: &'a str, at: &'a str) -> Frame<'a> {
-        let mode = self.source.serving().then(|| self.source.server().mode);
-        let role = mode.map_or("not serving", ServerRole::as_str);
-        let server = match self.context.state().ensemble_status() {
-            Some(status) => format!("member {}, {role}", status.me.0),
-            None => role.to_owned(),
-        };
-        Frame {
-            title,
-            current_path: at,
-            user: self.user.map(|user| user.name.as_str()),
-            can_log_out: is_basic(self.request),
-            server: Some(Cell::state(mode.is_some_and(|mode| mode != ServerRole::ReadOnly), server)),
-            commands: self.commands,
-            refresh: None,
-            now_ms: clock::wall_ms(),
+    let asset = |content_type, text: &'static str| {
+        with_security_headers(Reply::new(StatusCode::OK, content_type, ReplyBody::Bytes(text.into())))
+    };
+    let path = visit.parameter("path").unwrap_or("/");
+    let is_search = visit.parameter("find").or(visit.parameter("history")).is_some();
+    let (title, at, refresh, content) = match page {
+        Page::Style => return asset("text/css; charset=utf-8", console::STYLE),
+        Page::Script => return asset("text/javascript; charset=utf-8", console::SCRIPT),
+        Page::Overview => ("Overview", "/", Some(REFRESH_OFTEN), overview(visit).html()),
+        Page::Sessions => {
+            let page = session_lists::page(visit);
+            let refresh = if page.find.starts_with('/') { REFRESH_SELDOM } else { REFRESH_OFTEN };
+            ("Sessions", "/console/sessions", Some(refresh), page.html())
         }
-    }
+        Page::Watches => ("Watches", "/console/watches", Some(REFRESH_SELDOM), watches(visit)),
+        Page::Usage => ("Usage", "/console/usage", Some(REFRESH_SELDOM), usage(visit)),
+        Page::Audit => ("Audit", "/console/audit", None, audit(visit)),
+        Page::Tree => (path, "/console/tree", (!is_search).then_some(REFRESH_SELDOM), tree(visit, path)),
+    };
+    with_security_headers(Reply::html(
+        StatusCode::OK,
+        Frame { refresh, ..frame(visit, title, at) }.page(&content),
+    ))
+}
 
-    fn ask_members(&self, facts: &MemberFacts, question: &ReportRequest) -> MemberAnswers {
-        let port = u16::try_from(self.context.facts().client_port()).ok().filter(|port| *port > 0);
-        self.console.members.ask(facts, port, question)
-    }
-
-    fn overview(&self) -> Overview {
-        let (ensemble, problems) = match self.source.member() {
-            Some(facts) => {
-                let (view, problems) = self.ensemble(&facts);
-                (Some(view), problems)
-            }
-            None => (None, self.context.problems()),
-        };
-        Overview {
-            now: clock::now(),
-            problems,
-            ensemble,
-            history: self.context.metrics().history.points(),
-            server: self.source.server(),
-            gauges: self.source.gauges(),
-            expiries: self.expiries(),
+/// Performs the action if the request is a POST, and otherwise renders a page that asks for confirmation.
+/// Returns the page, together with the outcome if the action was attempted.
+pub(super) fn action(visit: &ConsoleRequest<'_>, action: Action) -> (Reply, Option<Outcome>) {
+    let outcome = (visit.request.method == Method::POST).then(|| operations::perform(visit, action));
+    let (status, content) = match &outcome {
+        None => (StatusCode::OK, operations::confirmation(visit, action)),
+        Some(done @ Ok(_)) => (StatusCode::OK, action.outcome(done)),
+        Some(failed @ Err(error)) => {
+            (StatusCode::CONFLICT, html! { (action.outcome(failed)) (operations::other_way(visit, error)) })
         }
-    }
+    };
+    let page = frame(visit, &action.title(), action.origin()).page(&content);
+    (with_security_headers(Reply::html(status, page)), outcome)
+}
 
-    /// Queries all members, and returns the view of the ensemble together with its problems.
-    fn ensemble(&self, facts: &MemberFacts) -> (EnsembleView, Vec<ReportedProblem>) {
-        let me = facts.me.0.cast_unsigned();
-        // Take this member's report first. An unresponsive member delays the queries, and a report taken
-        // afterwards would make this member appear to be ahead of the others.
-        let own = reports::status(self.context);
-        let votes = |id: &u64| {
-            facts.ensemble.members.get(id).is_some_and(|member| member.role == MemberKind::Participant)
-        };
-        // Operators are offered a leadership transfer to each voter that is a learner of this member.
-        let successors =
-            own.learners.iter().map(|(id, _)| *id).filter(|id| self.is_operator() && votes(id)).collect();
-        let mut reports = MemberReports::from([(me, Ok(own))]);
-        for (id, answer) in self.ask_members(facts, &ReportRequest::Status) {
-            let report = answer.and_then(|answer| match answer {
-                ConsoleResponse::Status(report) => Ok(report),
-                ConsoleResponse::Sessions(_) | ConsoleResponse::Journal(_) | ConsoleResponse::Withheld(_) => {
-                    Err(NoAnswer::Unsupported)
-                }
-            });
-            reports.insert(id, report);
+/// Renders the list of admin commands for a browser.
+pub(super) fn command_list(visit: &ConsoleRequest<'_>) -> Reply {
+    let names = Command::ALL.iter().map(|command| command.name());
+    let content = html! { ul.commands { @for name in names { li { a href={ (visit.commands) "/" (name) } { (name) } } } } };
+    with_security_headers(Reply::html(
+        StatusCode::OK,
+        frame(visit, "Commands", visit.commands).page(&content),
+    ))
+}
+
+fn frame<'a>(visit: &'a ConsoleRequest<'_>, title: &'a str, at: &'a str) -> Frame<'a> {
+    let mode = visit.source.serving().then(|| visit.source.server().mode);
+    let role = mode.map_or("not serving", ServerRole::as_str);
+    let server = match visit.context.state().ensemble_status() {
+        Some(status) => format!("member {}, {role}", status.me.0),
+        None => role.to_owned(),
+    };
+    Frame {
+        title,
+        current_path: at,
+        user: visit.user.map(|user| user.name.as_str()),
+        can_log_out: is_basic(visit.request),
+        is_operator: visit.is_operator(),
+        server: Some(Cell::state(mode.is_some_and(|mode| mode != ServerRole::ReadOnly), server)),
+        commands: visit.commands,
+        refresh: None,
+        now_ms: clock::wall_ms(),
+    }
+}
+
+/// Returns the replicated state, unless this server is not serving and so does not know it.
+fn serving<'a>(visit: &ConsoleRequest<'a>) -> Option<&'a Shared> {
+    visit.context.state().serving().map(|serving| &*serving.shared)
+}
+
+fn overview(visit: &ConsoleRequest<'_>) -> Overview {
+    let (ensemble, problems) = match visit.source.member() {
+        Some(facts) => {
+            let (view, problems) = ensemble(visit, &facts);
+            (Some(view), problems)
         }
-        let members = member_lines(&facts.ensemble, &self.console.sites, &reports);
-        let problems = ensemble_problems(&facts.ensemble, &members);
-        (EnsembleView { me, config_version: facts.ensemble.version, members, successors }, problems)
+        None => (None, visit.context.problems()),
+    };
+    Overview {
+        now: clock::now(),
+        problems,
+        ensemble,
+        history: visit.context.metrics().history.points(),
+        server: visit.source.server(),
+        gauges: visit.source.gauges(),
+        stored: serving(visit).and_then(|shared| shared.store().tree.usage("/")),
+        expiries: expiries(visit),
     }
+}
 
-    fn expiries(&self) -> Vec<UpcomingExpiry> {
-        let now = clock::wall_ms();
-        let certificate = |(port, ends): (&str, i64)| UpcomingExpiry {
-            description: format!("Certificate of the {port} port"),
-            left_ms: ends.saturating_mul(1000) - now,
-        };
-        let mut expiries: Vec<UpcomingExpiry> =
-            self.context.keys().certificate_expiries().into_iter().map(certificate).collect();
-        if let SessionsStatus::Tracker { global, .. } = self.source.sessions()
-            && let Some((at, _)) = global.buckets.first()
-        {
-            let what =
-                format!("Next of {} sessions to expire, unless its client sends something", global.len());
-            expiries.push(UpcomingExpiry { description: what, left_ms: at - now });
-        }
-        expiries
-    }
-
-    fn sessions(&self) -> SessionsPage {
-        let query = SessionQuery {
-            list: self.parameter("show").and_then(list_named).unwrap_or_default(),
-            find: self
-                .parameter("find")
-                .unwrap_or_default()
-                .trim()
-                .chars()
-                .take(CONSOLE_NAME_CHARS)
-                .collect(),
-            after: self.parameter("after").and_then(PageCursor::parse),
-            ids: Vec::new(),
-        };
-        let mut page = SessionsPage { can_end_sessions: self.is_operator(), ..SessionsPage::default() };
-        let Some(shared) = self.context.state().shared() else { return page };
-        page.total = shared.store().sessions.len() as u64;
-        let mut reports;
-        (reports, page.missing) = self.session_reports(&query);
-        if query.list == SessionList::Live {
-            (page.live, page.next) = session_lists::live(shared, &query, reports);
-        } else {
-            // Only the member that the client was connected to can match a session by its client's address or
-            // identity, but another member may know why the session ended. Query all members again, by
-            // session id, to complete the rows.
-            let ids = session_lists::ended_ids(&reports);
-            if !query.find.is_empty() && !ids.is_empty() {
-                reports.extend(self.session_reports(&SessionQuery { ids, ..query.clone() }).0);
-            }
-            (page.ended, page.next) = session_lists::ended(reports);
-        }
-        SessionsPage { query, ..page }
-    }
-
-    /// Returns the session reports of all members that sent one, and for each other member the reason why it
-    /// did not.
-    fn session_reports(&self, query: &SessionQuery) -> (session_lists::SessionReports, Vec<(u64, String)>) {
-        let facts = self.source.member();
-        let me = facts.as_ref().map(|facts| facts.me.0.cast_unsigned());
-        let mut reports = vec![(me, reports::sessions(self.context, query))];
-        let mut missing = Vec::new();
-        let question = ReportRequest::Sessions { viewer: self.viewer(), query: query.clone() };
-        for (id, answer) in facts.iter().flat_map(|facts| self.ask_members(facts, &question)) {
-            match answer {
-                Ok(ConsoleResponse::Sessions(report)) => reports.push((Some(id), report)),
-                Ok(ConsoleResponse::Withheld(why)) => missing.push((id, why.to_string())),
-                Ok(ConsoleResponse::Status(_) | ConsoleResponse::Journal(_)) => {
-                    missing.push((id, NoAnswer::Unsupported.to_string()))
-                }
-                Err(why) => missing.push((id, why.to_string())),
-            }
-        }
-        (reports, missing)
-    }
-
-    /// Describes the user to the other members, which decide for themselves whether this user may see their
-    /// clients.
-    fn viewer(&self) -> Viewer {
-        let ids = self.user.iter().flat_map(|user| user.ids.iter().chain(&user.principal));
-        // A digest id contains a password hash, so it is sent only over confidential links.
-        let ids = ids.filter(|id| id.scheme != "digest" || self.console.has_confidential_links);
-        Viewer {
-            ids: ids.map(|id| (id.scheme.clone(), id.id.clone())).collect(),
-            uses_https: self.request.secure,
-            has_certificate: self.request.certificate.is_some(),
-        }
-    }
-
-    fn usage(&self) -> Markup {
-        let rules = self.context.fair_share().rules();
-        let demand = ClientLoad {
-            report: load_report(self.context.monitor()),
-            limits: self
-                .context
-                .state()
-                .shared()
-                .map(|shared| limit_lines(&rules, shared, self.providers))
-                .unwrap_or_default(),
-        };
-        usage(&self.source.usage("/", 2, CONSOLE_USAGE).unwrap_or_default(), &demand)
-    }
-
-    /// Renders one znode and, if the user searched for a name, the matches below that znode.
-    fn tree(&self, path: &str) -> Markup {
-        let identities: Identities = self.user.map_or(&[][..], |user| &user.ids).into();
-        let caller = AclCaller { providers: self.providers, identities: &identities };
-        let shared = self.context.state().serving().map(|serving| &serving.shared);
-        let reader = |shared: &Shared| TreeReader { caller, grants: grants_of(self.user, shared) };
-        let found = self.parameter("find").map(str::trim).zip(shared).map(|(part, shared)| {
-            let found = search(shared, &reader(shared), path, part);
-            SearchResults { substring: part, paths: found.paths, truncated: found.is_truncated }
+/// Queries all members, and returns the view of the ensemble together with its problems.
+fn ensemble(visit: &ConsoleRequest<'_>, facts: &MemberFacts) -> (EnsembleView, Vec<ReportedProblem>) {
+    let me = facts.me.0.cast_unsigned();
+    // Take this member's report first. An unresponsive member delays the queries, and a report taken
+    // afterwards would make this member appear to be ahead of the others.
+    let mut reports = MemberReports::from([(me, Ok(reports::status(visit.context)))]);
+    for (id, answer) in visit.ask_members(&ReportRequest::Status, |_| true, || ()) {
+        let report = answer.and_then(|answer| match answer {
+            ConsoleResponse::Status(report) => Ok(report),
+            _ => Err(NoAnswer::Unsupported),
         });
-        let after = self.request.parameter("after").unwrap_or_default();
-        let znode =
-            shared.map_or(ZnodeView::Missing, |shared| browse::znode(shared, &reader(shared), path, after));
-        let history =
-            shared.filter(|_| self.is_operator()).map(|shared| self.history(shared, &reader(shared), path));
-        html! {
-            (tree(path, &znode, self.parameter("as") == Some("hex"), found.as_ref()))
-            @if let Some(history) = history { (history) }
-            @if let Some(records) = self.audit_records(path) { (audit_trail(&records)) }
-        }
+        reports.insert(id, report);
     }
+    let votes = |id: &u64| {
+        facts.ensemble.members.get(id).is_some_and(|member| member.role == MemberKind::Participant)
+    };
+    // Operators are offered a leadership transfer to each voter that is in sync with the leader.
+    let leader = facts.leader.and_then(|leader| reports.get(&leader.0.cast_unsigned())?.as_ref().ok());
+    let learners = leader.into_iter().flat_map(|leader| &leader.learners);
+    let successors = learners.map(|(id, _)| *id).filter(|id| visit.is_operator() && votes(id)).collect();
+    let members = member_lines(&facts.ensemble, &visit.console.sites, &reports);
+    let problems = ensemble_problems(&facts.ensemble, &members);
+    (EnsembleView { me, config_version: facts.ensemble.version, members, successors }, problems)
+}
 
-    /// Renders the newest events of a subtree from this member's log, with all members' records of their sessions.
-    fn history(&self, shared: &Shared, reader: &TreeReader<'_>, path: &str) -> Markup {
-        let query = LogQuery {
-            subject: Subject::Subtree(path.to_owned()),
-            since_ms: None,
-            until_ms: None,
-            limit: CONSOLE_USAGE,
-            segments: Some(TIMELINE_CONSOLE_SEGMENTS),
-        };
-        let deadline = clock::mono() + Duration::from_millis(TIMELINE_CONSOLE_MS);
-        let log = match self.context.history().log(shared, reader, &query, &mut |_| clock::mono() < deadline)
-        {
-            Ok(log) => log,
-            Err(error) => return console::html::note(&format!("The history is not shown: {error}.")),
-        };
-        let ids = log.sessions(&query.subject);
-        let facts = self.source.member();
-        let mut answers = MemberAnswers::new();
-        if !ids.is_empty() {
-            let me = facts.as_ref().map_or(0, |facts| facts.me.0.cast_unsigned());
-            answers.insert(me, Ok(reports::journal(self.context, &ids)));
-            let question = ReportRequest::Journal { viewer: self.viewer(), ids };
-            answers.extend(facts.iter().flat_map(|facts| self.ask_members(facts, &question)));
-        }
-        let mut records = SessionRecords::default();
-        let mut problems = Vec::new();
-        for (id, answer) in answers {
-            let found = match answer {
-                Ok(ConsoleResponse::Journal(found)) => found,
-                Ok(ConsoleResponse::Withheld(why)) => Err(why.to_string()),
-                Ok(_) => Err(NoAnswer::Unsupported.to_string()),
-                Err(why) => Err(why.to_string()),
-            };
-            match found {
-                Ok(found) => records.add(facts.is_some().then_some(id), found),
-                Err(why) => problems.push(format!("member {id}: its records of sessions are missing: {why}")),
-            }
-        }
-        console::history::history(&Timeline::new(&query.subject, &log, records, problems))
+fn expiries(visit: &ConsoleRequest<'_>) -> Vec<UpcomingExpiry> {
+    let now = clock::wall_ms();
+    let certificate = |(port, ends): (&str, i64)| UpcomingExpiry {
+        description: format!("Certificate of the {port} port"),
+        left_ms: ends.saturating_mul(1000) - now,
+    };
+    let mut expiries: Vec<UpcomingExpiry> =
+        visit.context.keys().certificate_expiries().into_iter().map(certificate).collect();
+    if let SessionsStatus::Tracker { global, .. } = visit.source.sessions()
+        && let Some((at, _)) = global.buckets.first()
+    {
+        let what = "Next session to expire, unless its client sends something".to_owned();
+        expiries.push(UpcomingExpiry { description: what, left_ms: at - now });
     }
+    expiries
+}
 
-    /// Returns the audit records of a znode. They name users regardless of the znode's ACL, so only operators
-    /// may see them.
-    fn audit_records(&self, path: &str) -> Option<ZnodeAuditRecords> {
-        let file = self.context.audit().filter(|_| self.is_operator())?.trail().file()?;
-        of_znode(file, path, CONSOLE_USAGE).ok()
+fn watches(visit: &ConsoleRequest<'_>) -> Markup {
+    let find = search_text(visit.parameter("find").unwrap_or_default());
+    let filter = match parse_session(&find).filter(|_| find.starts_with("0x")) {
+        Some(session) => WatchFilter::Session(session.0),
+        None if find.is_empty() => WatchFilter::All,
+        None if find.starts_with('/') => WatchFilter::Subtree(find.clone()),
+        None => WatchFilter::Text(find.clone()),
+    };
+    let query = WatchQuery {
+        filter,
+        after: visit.parameter("after").and_then(WatchPosition::parse),
+        limit: CONSOLE_PAGE_ROWS,
+    };
+    let (watches, gaps) = visit.view(|members| members.watches(&query));
+    WatchesPage { find: &find, is_first: query.after.is_none(), watches, gaps }.html()
+}
+
+fn usage(visit: &ConsoleRequest<'_>) -> Markup {
+    let busiest = ClientQuery { order: ClientOrder::Requests, limit: TOP_PRINTED, ..ClientQuery::default() };
+    let ((report, sessions), gaps) = visit.view(|members| (members.load(), members.clients(&busiest).rows));
+    let limits = serving(visit)
+        .map(|shared| limit_lines(&visit.context.fair_share().rules(), shared, visit.providers));
+    let facts = visit.source.usage("/", 2, CONSOLE_USAGE);
+    console::usage::usage(&ClientLoad { report, sessions, gaps }, facts.as_ref().zip(limits.as_deref()))
+}
+
+/// Audit records name users and znodes regardless of any ACL, so only operators may see them.
+fn audit(visit: &ConsoleRequest<'_>) -> Markup {
+    if !visit.is_operator() {
+        return note("The audit records need a login with the role operate.");
     }
+    let [identity, path, until] =
+        ["identity", "path", "until"].map(|name| search_text(visit.parameter(name).unwrap_or_default()));
+    let form = AuditForm { identity: &identity, path: &path, until: &until };
+    let until_ms = parse_utc(&until);
+    if !until.is_empty() && until_ms.is_none() {
+        return html! { (form.html()) p.warning { "Give the time in UTC, in the form 2026-11-20 03:00." } };
+    }
+    if let Some(Err(why)) = (!path.is_empty()).then(|| path::validate(&path)) {
+        return html! { (form.html()) p.warning { "This is not a valid path: " (why.to_string()) "." } };
+    }
+    let given = |text: &String| (!text.is_empty()).then(|| text.clone());
+    let query = AuditQuery {
+        identity: given(&identity),
+        path: given(&path),
+        until_ms,
+        limit: CONSOLE_PAGE_ROWS,
+        ..AuditQuery::default()
+    };
+    let (trail, gaps) = visit.view(|members| members.audit(&query));
+    html! { (form.html()) (form.results(&trail, &gaps)) }
+}
+
+/// The parser of civil times would accept an offset and ignore it, so only `Z` is let through.
+fn parse_utc(text: &str) -> Option<i64> {
+    let text = text.trim_end_matches('Z');
+    let has_offset = text.contains(['+', '[']) || text.matches('-').count() > 2;
+    let time: DateTime = text.parse().ok().filter(|_| !has_offset)?;
+    Some(TimeZone::UTC.to_timestamp(time).ok()?.as_millisecond())
+}
+
+/// Renders one znode and, if the user searched for a name, the matches below that znode.
+fn tree(visit: &ConsoleRequest<'_>, path: &str) -> Markup {
+    let as_hex = visit.parameter("as") == Some("hex");
+    let without_znode = |view| console::tree::tree(path, &view, as_hex, None, &html! {});
+    if let Err(why) = path::validate(path) {
+        return without_znode(ZnodeView::Invalid(why));
+    }
+    let Some(shared) = serving(visit) else {
+        return html! { (without_znode(ZnodeView::Unknown)) (audit_records(visit, path)) };
+    };
+    let identities: Identities = visit.user.map_or(&[][..], |user| &user.ids).into();
+    let caller = AclCaller { providers: visit.providers, identities: &identities };
+    let reader = TreeReader { caller, grants: grants_of(visit.user, shared) };
+    let found = visit.parameter("find").map(str::trim).map(|part| {
+        let found = search(shared, &reader, path, part);
+        SearchResults { substring: part, paths: found.paths, truncated: found.is_truncated }
+    });
+    let start = match visit.request.parameter("from") {
+        Some(name) => Bound::Included(name),
+        None => Bound::Excluded(visit.request.parameter("after").unwrap_or_default()),
+    };
+    let znode = browse::znode(shared, &reader, path, start);
+    html! {
+        (console::tree::tree(path, &znode, as_hex, found.as_ref(), &holder(visit, shared, path)))
+        @if visit.is_operator() {
+            @if visit.parameter("history").is_some() { (history(visit, shared, &reader, path)) }
+            @else { (console::history::history_link(path)) }
+        }
+        (audit_records(visit, path))
+    }
+}
+
+/// Renders the owner of an ephemeral znode. The `dump` command gives it to every user of the console, whatever the ACL
+/// and the policies say.
+fn holder(visit: &ConsoleRequest<'_>, shared: &Shared, path: &str) -> Markup {
+    let owner = shared.store().tree.get(path).map(|znode| znode.owner());
+    let Some(Owner::Session(id)) = owner else { return html! {} };
+    let (row, gaps) = session_lists::session(visit, SessionId(id));
+    console::tree::holder(SessionId(id), row.as_ref(), &gaps)
+}
+
+/// Renders the newest events of a subtree from this member's log, with all members' records of their sessions.
+fn history(visit: &ConsoleRequest<'_>, shared: &Shared, reader: &TreeReader<'_>, path: &str) -> Markup {
+    let query = LogQuery {
+        subject: Subject::Subtree(path.to_owned()),
+        since_ms: None,
+        until_ms: None,
+        limit: CONSOLE_USAGE,
+        segments: Some(TIMELINE_CONSOLE_SEGMENTS),
+    };
+    let deadline = clock::mono() + Duration::from_millis(TIMELINE_CONSOLE_MS);
+    let log = match visit
+        .context
+        .views()
+        .history()
+        .log(shared, reader, &query, &mut |_| clock::mono() < deadline)
+    {
+        Ok(log) => log,
+        Err(error) => return note(&format!("The history is not shown: {error}.")),
+    };
+    let (records, missing) = visit.inquirer().journals(&log.sessions(&query.subject), &[]);
+    let problems = missing.iter().map(|gap| {
+        format!("{}: its records of sessions are missing: {}", member_name(gap.member), gap.reason)
+    });
+    console::history::history(&Timeline::new(&query.subject, &log, records, problems.collect()))
+}
+
+fn audit_records(visit: &ConsoleRequest<'_>, path: &str) -> Markup {
+    // Members are normally configured alike, and a site without an audit log should not be told so on every page.
+    if !visit.is_operator() || visit.context.audit().is_none() {
+        return html! {};
+    }
+    let query =
+        AuditQuery { most_bytes: Some(AUDIT_TRAIL_BYTES), ..AuditQuery::of_znode(path, CONSOLE_USAGE) };
+    let (trail, gaps) = visit.view(|members| members.audit(&query));
+    audit_trail(path, &trail, &gaps)
 }
 
 /// Renders the page that is shown after a logout. It reveals nothing about the server.
@@ -447,28 +403,4 @@ pub(crate) fn with_security_headers(reply: Reply) -> Reply {
         // With `no-referrer`, browsers would hide the origin of the console's own forms, and the check
         // against request forgery would reject them.
         .with(header::REFERRER_POLICY, "same-origin")
-}
-
-/// Renders the Watches page: the watched paths, each with the number of sessions that watch it.
-fn watches_page(source: &LiveSource<'_>) -> Markup {
-    let mut lines: Vec<WatchLine> = Vec::new();
-    let mut bytes = 0;
-    source.watches_by_path(&mut |item| {
-        match item {
-            ListItem::Path(_) if lines.len() == CONSOLE_ROWS || bytes > CONSOLE_LIST_BYTES => {
-                return ControlFlow::Break(());
-            }
-            ListItem::Path(path) => {
-                bytes += path.len();
-                lines.push(WatchLine { path: path.to_owned(), sessions: 0 });
-            }
-            ListItem::Session(SessionId(_)) => {
-                if let Some(line) = lines.last_mut() {
-                    line.sessions += 1;
-                }
-            }
-        }
-        ControlFlow::Continue(())
-    });
-    watches(source.watch_summary(), &lines)
 }

@@ -10,30 +10,38 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::context::AdminContext;
 use super::identity::Authenticator;
 use crate::admin::StatusSource as _;
 use crate::admin::console::overview::without_date;
 use crate::auth::Providers;
+use crate::auth::rules::AdminRole;
 use crate::config::Settings;
 use crate::control::member_report::{
-    ConnectedSession, ConsoleResponse, EndedSession, MemberReport, PageCursor, ReportRequest, SessionList,
-    SessionQuery, SessionReport, Viewer, WithheldReason,
+    ConsoleResponse, EndedSession, MemberReport, ReportRequest, SessionList, SessionQuery, SessionReport,
+    Viewer, WithheldReason,
 };
-use crate::limits::CONSOLE_PAGE_ROWS;
+use crate::control::views::ViewQuery;
+use crate::limits::{CONSOLE_PAGE_ROWS, INQUIRY_MS};
 use crate::net::election::{Inquiries, Protection};
 use crate::os::clock;
-use crate::replica::{Conn, ConnPhase};
-use crate::server::telemetry::ended_sessions::identity_of;
 use crate::server::telemetry::protections::retirement_state;
 use crate::server::telemetry::source::WordSource;
-use crate::types::{Id, ServerRole};
+use crate::server::telemetry::views::ReplyLimits;
+use crate::types::{Id, ServerId, ServerRole};
 use crate::version::FULL_VERSION;
 
 /// The maximum number of rows in a report. This is one more than a page, so that the receiver can tell
 /// whether another page follows.
 pub(crate) const REPORTED_ROWS: usize = CONSOLE_PAGE_ROWS + 1;
+
+/// The size at which a list is cut off, so that it fits into the answer to an inquiry.
+const VIEW_BYTES: usize = 240 << 10;
+
+/// The time after which a search for a console stops, so that its result arrives before the inquiry times out.
+const SEARCH_TIME: Duration = Duration::from_millis(INQUIRY_MS / 2);
 
 /// The access requirements of this member's console, which also apply to inquiries from other members.
 #[derive(Debug, Clone, Copy, Default)]
@@ -47,8 +55,8 @@ struct Disclosure {
 }
 
 impl Disclosure {
-    /// Checks whether the session list may be sent over `link` to be shown to `viewer`. `has_role` says
-    /// whether this member's configuration gives the viewer a role.
+    /// Checks whether a report may be sent over `link` to be shown to `viewer`. `has_role` says whether this
+    /// member's configuration gives the viewer the role for it.
     fn check(self, link: Protection, viewer: &Viewer, has_role: bool) -> Result<(), WithheldReason> {
         let is_member = link.has_login || (link.has_certificate && self.certificates_name_members);
         // The accounts that can read an open console anyway need no authentication here either.
@@ -86,20 +94,38 @@ pub(crate) fn answer_inquiries(
     // If the admin server is disabled, the handler is the only owner of the context.
     let context = Arc::clone(context);
     inquiries.answer_with(Arc::new(move |question: &[u8], link| {
-        let check = |viewer: &Viewer| {
+        let check = |viewer: &Viewer, needed: AdminRole| {
             let ids: Vec<Id> =
                 viewer.ids.iter().map(|(scheme, id)| Id::new(scheme.as_str(), id.as_str())).collect();
-            let disclosure = Disclosure { is_open: is_open && !roles.has_roles(), ..disclosure };
+            // Even an open console requires a login for everything that needs more than the lowest role.
+            let is_open = is_open && !roles.has_roles() && needed == AdminRole::Read;
+            let disclosure = Disclosure { is_open, ..disclosure };
             // Only an inquiry that passes the other checks may cause a lookup in the directory.
-            let has_role = disclosure.check(link, viewer, true).is_ok() && roles.role(ids.iter()).is_some();
+            let has_role =
+                disclosure.check(link, viewer, true).is_ok() && roles.role(ids.iter()) >= Some(needed);
             disclosure.check(link, viewer, has_role)
         };
         let answer = match serde_json::from_slice(question).ok()? {
             ReportRequest::Status => Ok(ConsoleResponse::Status(status(&context))),
-            ReportRequest::Sessions { viewer, query } => {
-                check(&viewer).map(|()| ConsoleResponse::Sessions(sessions(&context, &query)))
+            ReportRequest::Sessions { viewer, query } => check(&viewer, AdminRole::Read)
+                .map(|()| ConsoleResponse::Sessions(sessions(&context, &query))),
+            ReportRequest::Journal { viewer, ids } => {
+                check(&viewer, AdminRole::Read).map(|()| journal(&context, &ids))
             }
-            ReportRequest::Journal { viewer, ids } => check(&viewer).map(|()| journal(&context, &ids)),
+            ReportRequest::View { viewer, query } => {
+                check(&viewer, query.role()).map(|()| view(&context, &query))
+            }
+            ReportRequest::MayTransfer { viewer } => {
+                check(&viewer, AdminRole::Operate).map(|()| ConsoleResponse::MayTransfer)
+            }
+            ReportRequest::Transfer { viewer, to, user, address } => {
+                check(&viewer, AdminRole::Operate).map(|()| {
+                    let leader = context.views().transfer(Some(ServerId(to)), Some(&user), address);
+                    ConsoleResponse::Transferred(
+                        leader.map(|leader| leader.0).map_err(|error| error.to_string()),
+                    )
+                })
+            }
             ReportRequest::Retirement => {
                 return serde_json::to_vec(&retirement_state(context.monitor())?).ok();
             }
@@ -129,14 +155,12 @@ pub(crate) fn status(context: &AdminContext) -> MemberReport {
             .collect(),
         problems: context.problems(),
         pending_keys: context.pending_keys(),
+        console: context.console_port().get().copied(),
     }
 }
 
-/// Returns the first rows of this member's sessions that match `query`.
+/// Returns the first rows of this member's ended sessions that match `query`.
 pub(crate) fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionReport {
-    if query.list == SessionList::Live {
-        return SessionReport { connected: connected(context, query), ended: Vec::new() };
-    }
     let ids = query.ids.get(..REPORTED_ROWS).unwrap_or(&query.ids);
     let is_wanted = |session: &EndedSession| {
         if !ids.is_empty() {
@@ -146,35 +170,19 @@ pub(crate) fn sessions(context: &AdminContext, query: &SessionQuery) -> SessionR
         query.is_on_or_after_page(session.position()) && query.matches(session.id, &texts)
     };
     let ended = context.ended_sessions().page(query.list == SessionList::Closed, REPORTED_ROWS, is_wanted);
-    SessionReport { connected: Vec::new(), ended }
+    SessionReport { ended }
 }
 
 /// Returns this member's records of the sessions `ids`.
 pub(super) fn journal(context: &AdminContext, ids: &BTreeSet<i64>) -> ConsoleResponse {
-    ConsoleResponse::Journal(context.history().sessions(ids).map_err(|error| error.to_string()))
+    ConsoleResponse::Journal(context.views().history().sessions(ids).map_err(|error| error.to_string()))
 }
 
-fn connected(context: &AdminContext, query: &SessionQuery) -> Vec<ConnectedSession> {
-    let Some(shared) = context.state().shared() else { return Vec::new() };
-    let position = |conn: &Conn| PageCursor::new(0, conn.session_id().0);
-    let mut conns = shared.connections();
-    conns.retain(|conn| conn.phase() == ConnPhase::Established && query.is_on_or_after_page(position(conn)));
-    conns.sort_by_cached_key(|conn| position(conn));
-    let now_ms = clock::mono().millis();
-    let rows = conns.iter().filter_map(|conn| {
-        let session = conn.session()?;
-        let client = conn.peer.to_string();
-        let identity = identity_of(conn);
-        query.matches(session.id.0, &[Some(&client), identity.as_deref()]).then(|| ConnectedSession {
-            id: session.id.0,
-            client,
-            identity,
-            timeout_ms: session.timeout_ms(),
-            silent_ms: now_ms.saturating_sub(session.heard_ms()),
-            watches: shared.with_watches(|watches| watches.count_of(conn.id)) as u64,
-        })
-    });
-    rows.take(REPORTED_ROWS).collect()
+/// Returns this member's part of a view.
+pub(super) fn view(context: &AdminContext, query: &ViewQuery) -> ConsoleResponse {
+    let deadline = clock::mono() + SEARCH_TIME;
+    let limits = ReplyLimits { bytes: VIEW_BYTES, proceed: &mut |_| clock::mono() < deadline };
+    ConsoleResponse::View(context.views().answer(query, limits).map_err(|error| error.to_string()))
 }
 
 #[cfg(test)]

@@ -31,7 +31,6 @@ use tokio::task::{JoinError, JoinHandle};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::actions::{self, ActionError};
 use crate::control::sessions::Sessions;
 use crate::error::{Code, ExitCode};
 use crate::limits::RESCUE_TIMEOUT_MS;
@@ -41,6 +40,7 @@ use crate::os::clock;
 use crate::replica::{Conn, ConnPhase};
 use crate::server::failure::ServerFailure;
 use crate::server::runtime::CoreMessage;
+use crate::server::runtime::actions::{self, ActionError};
 use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::audit::{Auditor, Unrecorded};
 use crate::types::audit_event::{AuditSubject, Decision, Operation, Outcome};

@@ -1,4 +1,4 @@
-//! Merges the session reports of all members into one page of the console's session list.
+//! Builds one page of the console's lists of sessions from the reports of all members.
 //!
 //! All members sort their sessions in the same order, and each returns its first rows after the end of the
 //! previous page. The first rows of the union of these reports therefore form the requested page, and no
@@ -6,82 +6,134 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reports::REPORTED_ROWS;
-use crate::admin::console::sessions::{EndedLine, LiveLine};
-use crate::control::member_report::{PageCursor, SessionQuery, SessionReport};
-use crate::limits::CONSOLE_PAGE_ROWS;
-use crate::os::clock;
-use crate::replica::Shared;
-use crate::types::SessionId;
+use super::reports::{self, REPORTED_ROWS};
+use super::visit::{ConsoleRequest, Inquirer};
+use crate::admin::console::gaps::Gaps;
+use crate::admin::console::sessions::{EndedLine, SessionRows, SessionsPage, list_named};
+use crate::control::member_report::{
+    ConsoleResponse, PageCursor, ReportRequest, SessionQuery, SessionReport,
+};
+use crate::control::views::clients::{ClientQuery, ClientRow};
+use crate::control::views::{MemberId, MissingMember};
+use crate::history::session::{LinkState, SessionRecord};
+use crate::limits::{CONSOLE_PAGE_ROWS, CONSOLE_PATH_CHARS};
+use crate::server::runtime::actions::parse_session;
+use crate::types::{SessionEnd, SessionId};
 
-/// Session reports, each with the id of the member that sent it. The id is `None` on a standalone server.
-pub(crate) type SessionReports = Vec<(Option<u64>, SessionReport)>;
+/// The paths that a row of the list names, and those that the page of one session does.
+const PATHS_IN_A_ROW: usize = 3;
+const PATHS_OF_A_SESSION: usize = 20;
 
-/// Returns the first page of `rows` and, if more rows follow, the position of the last row on that page.
-fn first_page<T>(rows: BTreeMap<PageCursor, T>) -> (Vec<T>, Option<PageCursor>) {
-    let last = rows.keys().nth(CONSOLE_PAGE_ROWS - 1).copied().filter(|_| rows.len() > CONSOLE_PAGE_ROWS);
-    (rows.into_values().take(CONSOLE_PAGE_ROWS).collect(), last)
+/// Returns the text of a search field. A path keeps its spaces, which may be part of a name, but no final slash.
+pub(super) fn search_text(typed: &str) -> String {
+    let text = match typed.trim_start() {
+        "/" => "/",
+        path if path.starts_with('/') => path.strip_suffix('/').unwrap_or(path),
+        text => text.trim_end(),
+    };
+    text.chars().take(CONSOLE_PATH_CHARS).collect()
 }
 
-/// Builds one page of live sessions. Also returns the position after which the next page starts, if there is
-/// one.
-pub(crate) fn live(
-    shared: &Shared,
-    query: &SessionQuery,
-    reports: SessionReports,
-) -> (Vec<LiveLine>, Option<PageCursor>) {
-    // Start from the replicated session table, which also contains sessions whose client is not connected to
-    // any member.
-    let mut ids: Vec<i64> = shared.store().sessions.keys().copied().collect();
-    ids.retain(|id| query.is_on_or_after_page(PageCursor::new(0, *id)) && query.matches(*id, &[]));
-    ids.sort_unstable_by_key(|id| id.cast_unsigned());
-    let line = |id| LiveLine { id: SessionId(id), ..LiveLine::default() };
-    let mut rows: BTreeMap<_, _> =
-        ids.into_iter().take(REPORTED_ROWS).map(|id| (PageCursor::new(0, id), line(id))).collect();
-    for (member, report) in reports {
-        for connection in report.connected {
-            let row = rows.entry(PageCursor::new(0, connection.id)).or_insert_with(|| line(connection.id));
-            // A client that has just moved may still have connections to two members. Show the one that was
-            // active more recently.
-            if row.connection.as_ref().is_none_or(|other| connection.silent_ms < other.silent_ms) {
-                row.member = member;
-                row.connection = Some(connection);
-            }
+pub(super) fn page(visit: &ConsoleRequest<'_>) -> SessionsPage {
+    let find = search_text(visit.parameter("find").unwrap_or_default());
+    let after = visit.parameter("after").and_then(PageCursor::parse);
+    let (rows, next, gaps) = match visit.parameter("show").and_then(list_named) {
+        None => live(visit, &find, after),
+        Some(list) => ended(visit, &SessionQuery { list, find: find.clone(), after, ids: Vec::new() }),
+    };
+    let total = visit.context.state().serving().map(|serving| serving.shared.store().sessions.len() as u64);
+    SessionsPage {
+        find,
+        is_first: after.is_none(),
+        total,
+        rows,
+        next,
+        gaps,
+        is_operator: visit.is_operator(),
+    }
+}
+
+/// Returns the live session `id`, if any member that answers has it.
+pub(super) fn session(visit: &ConsoleRequest<'_>, id: SessionId) -> (Option<ClientRow>, Gaps) {
+    let query =
+        ClientQuery { sessions: vec![id.0], limit: 1, paths: PATHS_OF_A_SESSION, ..ClientQuery::default() };
+    visit.view(|members| members.clients(&query).rows.pop())
+}
+
+fn live(
+    visit: &ConsoleRequest<'_>,
+    find: &str,
+    after: Option<PageCursor>,
+) -> (SessionRows, Option<PageCursor>, Gaps) {
+    let is_session = find.starts_with("0x") && parse_session(find).is_some();
+    let query = ClientQuery {
+        path: find.starts_with('/').then(|| find.to_owned()),
+        text: (!find.is_empty() && !find.starts_with('/')).then(|| find.to_owned()),
+        after: after.map(PageCursor::session),
+        limit: CONSOLE_PAGE_ROWS,
+        paths: if is_session { PATHS_OF_A_SESSION } else { PATHS_IN_A_ROW },
+        ..ClientQuery::default()
+    };
+    let (list, gaps) = visit.view(|members| members.clients(&query));
+    let next = list.rows.last().filter(|_| list.has_more).map(|last| PageCursor::new(0, last.session));
+    (SessionRows::Live(list.rows), next, gaps)
+}
+
+fn ended(visit: &ConsoleRequest<'_>, query: &SessionQuery) -> (SessionRows, Option<PageCursor>, Gaps) {
+    let mut members = visit.inquirer();
+    let mut reports = Vec::new();
+    let mut missing = Vec::new();
+    for (member, report) in session_reports(visit, &mut members, query, &[]) {
+        match report {
+            Ok(report) => reports.push((member, report)),
+            Err(reason) => missing.push(MissingMember { member, reason }),
         }
     }
-    let (mut lines, next) = first_page(rows);
-    lines.iter_mut().for_each(|line| fill_in_details(shared, line));
-    (lines, next)
-}
-
-/// Fills in the session's timeout, the time until it expires, and the number of its ephemeral znodes.
-fn fill_in_details(shared: &Shared, line: &mut LiveLine) {
-    let tracked = shared.with_sessions(|tracker| tracker.get(line.id));
-    let timing = match &line.connection {
-        Some(connection) => Some((connection.timeout_ms, connection.silent_ms)),
-        None => {
-            tracked.map(|status| (status.timeout_ms, clock::mono().since(status.heard).as_millis() as u64))
+    let failed: Vec<MemberId> = missing.iter().map(|missing| missing.member).collect();
+    // Only the member that the client was connected to can match a session by its client's address or identity, but
+    // another member may know why the session ended. Query all members again, by session id, to complete the rows.
+    let ids = ids_on_page(&reports);
+    if !query.find.is_empty() && !ids.is_empty() {
+        let again = session_reports(visit, &mut members, &SessionQuery { ids, ..query.clone() }, &failed);
+        reports.extend(again.into_iter().filter_map(|(member, report)| Some((member, report.ok()?))));
+    }
+    let (mut lines, next) = merge(reports);
+    // A member that has been restarted has the cause and the client only in its journal.
+    let is_vague =
+        |line: &&EndedLine| line.session.cause == SessionEnd::ByServer || line.session.client.is_none();
+    let vague = lines.iter().filter(is_vague).map(|line| line.session.id).collect();
+    let (records, _) = members.journals(&vague, &failed);
+    for line in &mut lines {
+        if let Some(record) = records.get(line.session.id) {
+            add_journal(line, record);
         }
-    };
-    let store = shared.store();
-    let replicated_timeout = store.sessions.get(&line.id.0).map(|ms| i64::from(*ms));
-    line.timeout_ms = timing.map(|(timeout_ms, _)| i64::from(timeout_ms)).or(replicated_timeout);
-    line.left_ms =
-        timing.map(|(timeout_ms, silent_ms)| i64::from(timeout_ms).saturating_sub_unsigned(silent_ms));
-    line.ephemerals = store.tree.ephemerals_of(line.id.0) as u64;
+    }
+    (SessionRows::Ended(query.list, lines), next, members.gaps(missing))
 }
 
-/// Returns the ids of the ended sessions in `reports` that belong on the page.
-pub(crate) fn ended_ids(reports: &SessionReports) -> Vec<i64> {
+fn session_reports(
+    visit: &ConsoleRequest<'_>,
+    members: &mut Inquirer<'_>,
+    query: &SessionQuery,
+    skipped: &[MemberId],
+) -> Vec<(MemberId, Result<SessionReport, String>)> {
+    let question = ReportRequest::Sessions { viewer: visit.viewer(), query: query.clone() };
+    let own = || ConsoleResponse::Sessions(reports::sessions(visit.context, query));
+    let unpack =
+        |answer| if let ConsoleResponse::Sessions(report) = answer { Some(Ok(report)) } else { None };
+    members.ask(&question, skipped, own, unpack)
+}
+
+fn ids_on_page(reports: &[(MemberId, SessionReport)]) -> Vec<i64> {
     let sessions = reports.iter().flat_map(|(_, report)| &report.ended);
     let sorted: BTreeSet<(PageCursor, i64)> =
         sessions.map(|session| (session.position(), session.id)).collect();
     sorted.into_iter().take(REPORTED_ROWS).map(|(_, id)| id).collect()
 }
 
-/// Builds one page of ended sessions, merging what different members know about the same session. Also
-/// returns the position after which the next page starts, if there is one.
-pub(crate) fn ended(reports: SessionReports) -> (Vec<EndedLine>, Option<PageCursor>) {
+/// Merges what different members know about the same session. Returns one page and, if more rows follow, the position
+/// of its last row.
+fn merge(reports: Vec<(MemberId, SessionReport)>) -> (Vec<EndedLine>, Option<PageCursor>) {
     let mut rows: BTreeMap<PageCursor, EndedLine> = BTreeMap::new();
     for (member, report) in reports {
         for session in report.ended {
@@ -95,5 +147,20 @@ pub(crate) fn ended(reports: SessionReports) -> (Vec<EndedLine>, Option<PageCurs
             }
         }
     }
-    first_page(rows)
+    let last = rows.keys().nth(CONSOLE_PAGE_ROWS - 1).copied().filter(|_| rows.len() > CONSOLE_PAGE_ROWS);
+    (rows.into_values().take(CONSOLE_PAGE_ROWS).collect(), last)
+}
+
+fn add_journal(line: &mut EndedLine, record: &SessionRecord) {
+    let session = &mut line.session;
+    if let Some(end) = record.end {
+        session.cause = session.cause.max(end.cause);
+        session.reported_ms = session.reported_ms.max(end.reported_ms);
+    }
+    if let Some(last) = record.connections.last().filter(|_| session.heard_ms.is_none()) {
+        session.client = Some(last.address.clone());
+        session.identity = last.principal.clone().or(session.identity.take());
+        session.heard_ms = last.heard_ms.filter(|_| last.state != LinkState::Established);
+        line.member = last.member;
+    }
 }

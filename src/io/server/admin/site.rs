@@ -17,14 +17,14 @@ use base64::engine::general_purpose::STANDARD;
 use maud::{PreEscaped, html};
 use tracing::{info, warn};
 
-use super::actions::parse_session;
 use super::advice::RoleAdvice;
 use super::context::AdminContext;
 use super::identity::{AuthenticatedUser, Authenticator, BASIC_CHALLENGE, is_basic, is_logged_out};
 use super::initiator::RequestInitiator;
-use super::pages::{self, Console, ConsoleRequest, Page};
+use super::pages::{self, Page};
 use super::snapshots::SnapshotCommands;
 use super::source::{LiveSource, RedactedConfig};
+use super::visit::{Console, ConsoleRequest};
 use crate::admin::console::action::{Action, END_SESSION, TRANSFER};
 use crate::admin::console::html::LOGOUT;
 use crate::admin::{Command, answers, json};
@@ -37,6 +37,7 @@ use crate::net::http::{HttpHandler, HttpRequest, Method, Reply, StatusCode, Tran
 use crate::os::clock;
 use crate::os::local_peer::UntrustedPeer;
 use crate::server::auth::penalties::Penalties;
+use crate::server::runtime::actions::parse_session;
 use crate::types::ServerId;
 use crate::types::text::escape;
 
@@ -342,8 +343,11 @@ impl AdminSite {
             commands: &self.commands,
         };
         match route {
+            Route::CommandList if RequestInitiator::of(&asked) != RequestInitiator::Program => {
+                pages::command_list(&visit)
+            }
             Route::CommandList => pages::with_security_headers(Reply::html(StatusCode::OK, self.links())),
-            Route::Page(page) => visit.page(*page),
+            Route::Page(page) => pages::page(&visit, *page),
             Route::EndSession | Route::Transfer => self.action(route, &visit),
             Route::Command(name) => match Command::parse(name) {
                 Some(command) => self.command(command, name, asked, known, &source),
@@ -374,10 +378,10 @@ impl AdminSite {
         {
             return refusal;
         }
-        let (reply, outcome) = visit.action(action);
+        let (reply, outcome) = pages::action(visit, action);
         if let Some(outcome) = outcome {
             let code = if outcome.is_ok() { Code::Ok } else { Code::SystemError };
-            let outcome = outcome.map_or_else(|why| format!("failed: {why}"), |()| "done".to_owned());
+            let outcome = outcome.map_or_else(|why| format!("failed: {why}"), |_| "done".to_owned());
             warn!(peer = %asked.peer, who = ?user.unwrap_or_default(), outcome, "console: {}", action.title());
             self.audit_result(user, asked.peer.ip(), route, code, &action.audit_detail());
         }
@@ -447,7 +451,7 @@ impl AdminSite {
         reply
     }
 
-    /// Renders the list of commands in the same format as ZooKeeper.
+    /// Renders the list of commands for a script, in the same format as ZooKeeper.
     fn links(&self) -> String {
         let names = Command::ALL.iter().map(|command| command.name());
         html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (PreEscaped("\n<br/>\n")) } }.into_string()

@@ -72,11 +72,12 @@ use crate::server::runtime::vital::VitalThread;
 use crate::server::runtime::watchdog::Watchdog;
 use crate::server::telemetry::audit::Auditor;
 use crate::server::telemetry::ended_sessions::EndedSessions;
-use crate::server::telemetry::history::HistoryService;
 use crate::server::telemetry::load::LoadReporter;
 use crate::server::telemetry::monitor::ServerMonitor;
 use crate::server::telemetry::observer::Observer;
+use crate::server::telemetry::queries::QueryService;
 use crate::server::telemetry::scrape::port::MetricsPorts;
+use crate::server::telemetry::views::MemberViews;
 use crate::server::tls::clients::SecureClients;
 use crate::server::tls::keys::TlsKeys;
 use crate::storage::{Dirs, StorageError, StorageErrorKind, StorageRules, set_aside};
@@ -134,7 +135,7 @@ pub(crate) struct Starting {
     pub(in crate::server) admission: Arc<AdmissionControl>,
     ended_sessions: Arc<EndedSessions>,
     load_reporter: Arc<LoadReporter>,
-    history: Arc<HistoryService>,
+    queries: Arc<QueryService>,
     reloader: Reloader,
 }
 
@@ -185,7 +186,7 @@ impl Components {
         })
     }
 
-    fn admin_context(&self, roles: &Arc<AdminRoles>, history: &Arc<HistoryService>) -> Arc<AdminContext> {
+    fn admin_context(&self, roles: &Arc<AdminRoles>, views: &Arc<MemberViews>) -> Arc<AdminContext> {
         Arc::new(AdminContext::new(
             Arc::clone(&self.state),
             Arc::clone(&self.admission),
@@ -194,7 +195,7 @@ impl Components {
             Arc::clone(&self.ended_sessions),
             self.audit.clone(),
             Arc::clone(roles),
-            Arc::clone(history),
+            Arc::clone(views),
         ))
     }
 
@@ -289,8 +290,16 @@ impl Starting {
         let load_reporter = Arc::new(LoadReporter::new(&roles));
         tasks.push(tokio::spawn(Arc::clone(&load_reporter).run(Arc::clone(&components.monitor))));
         let inquiries = Arc::default();
-        let history = HistoryService::start(&settings, &components.state, &roles, &replica.providers);
-        let context = components.admin_context(&roles, &history);
+        let views = MemberViews::start(
+            &settings,
+            &components.monitor,
+            &components.ended_sessions,
+            components.audit.clone(),
+            &names,
+            &groups,
+        );
+        let queries = QueryService::new(&views, &roles, &replica.providers);
+        let context = components.admin_context(&roles, &views);
         tasks.extend(admin::open(&settings, &context, &inquiries, &replica.providers, &names)?);
         tasks.extend(scraped.open(&settings, &components.monitor, &components.keys)?);
         Ok(Starting {
@@ -305,7 +314,7 @@ impl Starting {
             settings,
             metrics,
             load_reporter,
-            history,
+            queries,
             inquiries,
             tasks,
             failed,
@@ -527,7 +536,7 @@ impl Starting {
             state,
             admission: self.admission,
             reloader: self.reloader,
-            journal: self.history.journal().clone(),
+            journal: self.queries.journal().clone(),
             tasks,
             inbox,
             log: disk,
@@ -547,7 +556,7 @@ impl Starting {
             self.audit.clone(),
             ended_sessions,
             Arc::clone(&self.load_reporter),
-            Arc::clone(&self.history),
+            Arc::clone(&self.queries),
             &self.settings,
         ))
     }

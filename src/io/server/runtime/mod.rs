@@ -32,6 +32,7 @@
 //! |---|---|
 //! | [`state`], [`listeners`] | whether the server is serving, the handles to the running core, and the open connections |
 //! | [`ensemble_status`] | publishes a member's state to other threads |
+//! | [`actions`] | ends a session or transfers the leadership at an operator's request |
 //! | [`handles`] | what a state machine needs before the threads exist |
 //! | [`watchdog`] | tells systemd that the core loop is alive |
 //! | [`vital`] | threads whose panic aborts the process |
@@ -54,6 +55,7 @@
 //!   reached the state machine.
 //! * Only one thread at a time runs the core loop.
 
+pub(crate) mod actions;
 mod append_timing;
 mod batch_timing;
 pub(crate) mod core_loop;

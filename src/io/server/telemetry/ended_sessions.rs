@@ -16,7 +16,7 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::Mutex;
 use tracing::{debug, info};
 
-use crate::auth::may_reveal_password;
+use crate::auth::{is_super, may_reveal_password};
 use crate::control::member_report::{EndedSession, LastHeard, truncate_name};
 use crate::os::clock;
 use crate::replica::{Conn, SessionEnded};
@@ -98,6 +98,14 @@ impl Tables {
     }
 }
 
+/// The client that a live session had when this member last saw it.
+pub(super) struct LastClient {
+    pub address: String,
+    pub identity: Option<String>,
+    /// `None` if it was connected to another member.
+    pub heard: Option<Instant>,
+}
+
 /// The ended sessions that this member knows about.
 #[derive(Debug, Default)]
 pub(crate) struct EndedSessions(Mutex<Tables>);
@@ -122,6 +130,16 @@ impl EndedSessions {
             notes.client =
                 identities.iter().find(|id| id.scheme == "ip").map(|address| truncate_name(&address.id));
         }
+    }
+
+    pub(super) fn last_client(&self, id: SessionId) -> Option<LastClient> {
+        let tables = self.0.lock();
+        let details = tables.newer.get(&id).or_else(|| tables.older.get(&id))?;
+        Some(LastClient {
+            address: details.client.clone()?,
+            identity: details.identity.clone(),
+            heard: details.heard,
+        })
     }
 
     /// Notes that this member has decided to end a session, and why.
@@ -183,6 +201,20 @@ impl EndedSessions {
 /// authenticated identity.
 pub(crate) fn identity_of(conn: &Conn) -> Option<String> {
     conn.login().map(|login| truncate_name(&login.principal)).or_else(|| first_name(&conn.identities()))
+}
+
+/// Returns the client's principal, followed by all its identities except for its address.
+pub(super) fn names_of(conn: &Conn) -> Vec<String> {
+    let login = conn.login();
+    let is_principal =
+        |id: &Id| id.scheme == "sasl" && login.as_ref().is_some_and(|login| login.principal == id.id);
+    let identities = conn.identities();
+    let others =
+        identities.iter().filter(|id| !matches!(id.scheme.as_str(), "ip" | "super") && !is_principal(id));
+    let mut names: Vec<String> = login.iter().map(|login| truncate_name(&login.principal)).collect();
+    names.extend(others.map(name_of));
+    names.extend(is_super(&identities).then(|| "super user".to_owned()));
+    names
 }
 
 fn first_name(identities: &[Id]) -> Option<String> {

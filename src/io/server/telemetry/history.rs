@@ -2,44 +2,25 @@
 //!
 //! # Invariants
 //!
-//! * A client must be a super user or have the `operate` role, and sees only the znodes that it may read.
-//! * [`HistoryService::poll`] runs while the tree is locked. It neither reads files nor locks the tree.
+//! * A user sees only the znodes that she may read.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use tokio::sync::Semaphore;
-
-use crate::auth::policy::Client;
-use crate::auth::rules::AdminRole;
-use crate::auth::{AclCaller, Providers, is_super};
+use super::monitor::ServerMonitor;
+use super::session_journal::describe;
+use crate::auth::is_super;
 use crate::config::Settings;
-use crate::error::Code;
 use crate::history::journal::{self, Journal};
-use crate::history::query::{Gap, HistoryReply, HistoryRequest, LogExcerpt, LogQuery, Subject};
+use crate::history::query::{Gap, LogExcerpt, LogQuery, Subject};
 use crate::history::search::search;
 use crate::history::session::{LinkState, SessionRecord};
 use crate::limits::TIMELINE_PATH_CHARS;
-use crate::os::clock;
-use crate::replica::{Conn, Shared};
-use crate::server::auth::roles::AdminRoles;
+use crate::replica::Shared;
 use crate::server::auth::tree_reader::TreeReader;
-use crate::server::runtime::state::ServerState;
-use crate::server::telemetry::session_journal::describe;
 use crate::storage::{Dirs, StorageError};
-use crate::types::{ConnId, Id, Instant, perms};
-
-/// A search is abandoned if its client has not asked for the result for this long.
-const TIMELINE_ABANDONED_MS: u64 = 10_000;
-
-/// Searches that a server runs for clients at a time. They read from the disk that holds the log.
-const TIMELINE_SEARCHES: usize = 2;
-
-/// Bounds the threads even if abandoned searches are stuck on the disk.
-static SEARCH_THREADS: Semaphore = Semaphore::const_new(TIMELINE_SEARCHES);
+use crate::types::perms;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HistoryError {
@@ -51,116 +32,20 @@ pub(crate) enum HistoryError {
     Storage(#[from] StorageError),
 }
 
-/// A request whose reply the client has not fetched yet.
-struct Job {
-    request: HistoryRequest,
-    polled: Instant,
-    records: u64,
-    reply: Option<Vec<u8>>,
-}
-
-impl Job {
-    fn is_wanted(&self) -> bool {
-        clock::mono().since(self.polled) < Duration::from_millis(TIMELINE_ABANDONED_MS)
-    }
-}
-
 pub(crate) struct HistoryService {
     dirs: Dirs,
     journal: Journal,
-    state: Arc<ServerState>,
-    roles: Arc<AdminRoles>,
-    providers: Providers,
-    jobs: Mutex<HashMap<ConnId, Arc<Mutex<Job>>>>,
+    monitor: Arc<ServerMonitor>,
 }
 
 impl HistoryService {
-    pub(crate) fn start(
-        settings: &Settings,
-        state: &Arc<ServerState>,
-        roles: &Arc<AdminRoles>,
-        providers: &Providers,
-    ) -> Arc<HistoryService> {
+    pub(super) fn start(settings: &Settings, monitor: &Arc<ServerMonitor>) -> HistoryService {
         let dirs = Dirs::new(&settings.storage.data_dir, &settings.storage.data_log_dir);
-        Arc::new(HistoryService {
-            journal: Journal::start(&dirs),
-            dirs,
-            state: Arc::clone(state),
-            roles: Arc::clone(roles),
-            providers: providers.clone(),
-            jobs: Mutex::default(),
-        })
+        HistoryService { journal: Journal::start(&dirs), dirs, monitor: Arc::clone(monitor) }
     }
 
     pub(crate) fn journal(&self) -> &Journal {
         &self.journal
-    }
-
-    /// Starts or continues the request in `path`, and returns an encoded [`HistoryReply`].
-    pub(crate) fn poll(self: &Arc<Self>, conn: &Conn, path: &str) -> Result<Vec<u8>, Code> {
-        if self.roles.role_of_connection(conn, &self.providers) < Some(AdminRole::Operate) {
-            return Err(Code::NoAuth);
-        }
-        let request = HistoryRequest::from_path(path).ok_or(Code::BadArguments)?;
-        let mut jobs = self.jobs.lock();
-        jobs.retain(|_, job| job.lock().is_wanted());
-        let running = jobs.remove(&conn.id).filter(|job| job.lock().request == request);
-        let has_room = jobs.len() < TIMELINE_SEARCHES;
-        let mut records = 0;
-        if let Some(handle) = running.or_else(|| if has_room { self.spawn(conn, request) } else { None }) {
-            let mut job = handle.lock();
-            if let Some(reply) = job.reply.take() {
-                return Ok(reply);
-            }
-            job.polled = clock::mono();
-            records = job.records;
-            jobs.insert(conn.id, Arc::clone(&handle));
-        }
-        serde_json::to_vec(&HistoryReply::Searching { records }).map_err(|_| Code::MarshallingError)
-    }
-
-    fn spawn(self: &Arc<Self>, conn: &Conn, request: HistoryRequest) -> Option<Arc<Mutex<Job>>> {
-        let permit = SEARCH_THREADS.try_acquire().ok()?;
-        let job = Arc::new(Mutex::new(Job { request, polled: clock::mono(), records: 0, reply: None }));
-        let handle = Arc::clone(&job);
-        let service = Arc::clone(self);
-        let identities = conn.identities();
-        let login = conn.login();
-        let run = move || {
-            let _permit = permit;
-            let principal = login.as_ref().map(|login| login.principal.as_str());
-            let reply = service
-                .run(&job, &identities, principal)
-                .unwrap_or_else(|error| HistoryReply::Failed(error.to_string()));
-            let encoded = serde_json::to_vec(&reply).unwrap_or_default();
-            job.lock().reply = Some(encoded);
-        };
-        thread::Builder::new().name("history".to_owned()).spawn(run).ok()?;
-        Some(handle)
-    }
-
-    fn run(
-        &self,
-        job: &Mutex<Job>,
-        identities: &[Id],
-        principal: Option<&str>,
-    ) -> Result<HistoryReply, HistoryError> {
-        let request = job.lock().request.clone();
-        let query = match request {
-            HistoryRequest::Sessions(ids) => return self.sessions(&ids).map(HistoryReply::Sessions),
-            HistoryRequest::Log(query) => query,
-        };
-        let shared = self.state.shared().ok_or(HistoryError::NotRunning)?;
-        let config = shared.config();
-        let caller = AclCaller { providers: &config.providers, identities };
-        let client = Client { caller, principal, required_schemes: config.enforcement.schemes.as_deref() };
-        let reader = TreeReader { caller, grants: config.access.grants(&client) };
-        let mut progress = |records: u64| {
-            let mut job = job.lock();
-            job.records = records;
-            job.is_wanted()
-        };
-        self.log(shared, &reader, &query, &mut progress).map(HistoryReply::Log)
     }
 
     /// Searches the log, and leaves out the znodes that `reader` may not read.
@@ -196,7 +81,7 @@ impl HistoryService {
         self.journal.flush(Duration::MAX);
         let mut records = journal::read(&self.dirs, ids)?;
         // A connection can be older than the oldest record in the journal.
-        let conns = self.state.shared().map(|shared| shared.connections()).unwrap_or_default();
+        let conns = self.monitor.state().shared().map(|shared| shared.connections()).unwrap_or_default();
         let wanted = conns.iter().filter(|conn| ids.contains(&conn.session_id().0));
         records.add(None, wanted.map(|conn| describe(conn.session_id(), conn, LinkState::Established)));
         Ok(records.into_vec())

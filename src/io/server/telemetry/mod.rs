@@ -17,6 +17,8 @@
 //! | [`ended_sessions`] | who held each session that has ended, and why it ended |
 //! | [`session_journal`] | the records of sessions that are kept on disk |
 //! | [`history`] | searches the log and the session journal |
+//! | [`views`] | this member's part of the lists of clients, watches and audit records |
+//! | [`queries`] | runs the requests of commands that arrive on the client port |
 //! | [`audit`] | writes audit records, and delays the requests and replies that depend on them |
 
 pub(crate) mod activity;
@@ -31,6 +33,7 @@ pub(crate) mod monitor;
 pub(crate) mod observer;
 pub(crate) mod problems;
 pub(crate) mod protections;
+pub(crate) mod queries;
 mod refusal_summary;
 pub(crate) mod request_metrics;
 pub(crate) mod scrape;
@@ -39,4 +42,5 @@ pub(crate) mod sessions;
 pub(crate) mod source;
 pub(crate) mod status;
 pub(crate) mod traffic;
+pub(crate) mod views;
 mod write_gate;

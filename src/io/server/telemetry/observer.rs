@@ -16,8 +16,8 @@ use super::activity;
 use super::audit::Auditor;
 use super::client_notices::ClientNotices;
 use super::ended_sessions::{EndedSessions, identity_of};
-use super::history::HistoryService;
 use super::load::LoadReporter;
+use super::queries::QueryService;
 use super::request_metrics::{RequestMetrics, record_age};
 use super::session_journal::{record_connection, record_end};
 use crate::auth::Providers;
@@ -51,7 +51,7 @@ pub(crate) struct Observer {
     audit: Option<Auditor>,
     ended_sessions: Arc<EndedSessions>,
     load_reporter: Arc<LoadReporter>,
-    history: Arc<HistoryService>,
+    queries: Arc<QueryService>,
     refusals: RefusalLog,
     /// Rate limit for "connection dropped" lines. A member that loses its role drops all its connections at
     /// once.
@@ -72,7 +72,7 @@ impl Observer {
         audit: Option<Auditor>,
         ended_sessions: Arc<EndedSessions>,
         load_reporter: Arc<LoadReporter>,
-        history: Arc<HistoryService>,
+        queries: Arc<QueryService>,
         settings: &Settings,
     ) -> Observer {
         let measures = RequestMetrics::new(Arc::clone(&metrics), settings);
@@ -83,7 +83,7 @@ impl Observer {
             audit,
             ended_sessions,
             load_reporter,
-            history,
+            queries,
             refusals,
             drop_lines,
             quota_lines,
@@ -108,6 +108,9 @@ impl Observer {
     /// Counts a reply as work or as a refusal. `NoAuth` is counted by the event that gives its cause.
     #[inline]
     fn count_work(&self, conn: &Conn, op: OpCode, code: Code, now: Instant) {
+        if op != OpCode::Ping {
+            conn.request_rate.count(now);
+        }
         let kind = match code {
             Code::NoAuth => return,
             // With `compatibleErrorCodes`, a read beyond a limit on watches gets this code too.
@@ -146,7 +149,7 @@ impl Observer {
     fn logged_in(&self, conn: &Conn, scheme: &str, principal: Option<&str>) {
         let session = conn.session_id();
         let peer = conn.peer;
-        record_connection(self.history.journal(), session, conn, LinkState::Established);
+        record_connection(self.queries.journal(), session, conn, LinkState::Established);
         self.notices.identified(conn);
         let Some(login) = conn.login().filter(|_| scheme == "sasl") else {
             debug!(%session, %peer, scheme, principal, "authenticated");
@@ -247,7 +250,7 @@ impl Observer {
         };
         self.notices.left(conn);
         self.ended_sessions.disconnected(conn);
-        record_connection(self.history.journal(), conn.session_id(), conn, state);
+        record_connection(self.queries.journal(), conn.session_id(), conn, state);
     }
 
     fn dropped(&self, conn: &Conn, why: &str) {
@@ -283,7 +286,7 @@ impl Observer {
 
     fn session(&self, id: SessionId, what: SessionEvent, conn: Option<&Conn>) {
         if let (SessionEvent::Opened | SessionEvent::Renewed, Some(conn)) = (what, conn) {
-            record_connection(self.history.journal(), id, conn, LinkState::Established);
+            record_connection(self.queries.journal(), id, conn, LinkState::Established);
             self.notices.identified(conn);
         }
         match what {
@@ -400,7 +403,7 @@ impl Observe for Observer {
                 if let Some(conn) = end.conn {
                     self.notices.left(conn);
                 }
-                record_end(self.history.journal(), self.ended_sessions.ended(end), end.conn)
+                record_end(self.queries.journal(), self.ended_sessions.ended(end), end.conn)
             }
             Event::DigestMismatch { zxid, expected, found } => {
                 self.metrics.digest_mismatches_count.inc();
@@ -421,7 +424,7 @@ impl Observe for Observer {
     }
 
     fn history(&self, conn: &Conn, path: &str) -> Result<Vec<u8>, Code> {
-        self.history.poll(conn, path)
+        self.queries.poll(conn, path)
     }
 
     fn audits(&self) -> bool {

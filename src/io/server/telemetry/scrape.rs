@@ -97,7 +97,7 @@ impl Scraper {
         let traffic = self.metrics().traffic.report(clock::mono());
         let large = serving.map(|serving| serving.shared.store().tree.large_znodes(1)).unwrap_or_default();
         ServerFacts {
-            top_principals: labels.busiest_principals(&traffic.principals),
+            top_principals: labels.busiest_principals(&traffic.logins),
             top_prefixes: labels.busiest_prefixes(&traffic.subtrees),
             certificates: {
                 let ends = self.monitor.keys().certificate_expiries().into_iter();

@@ -2,12 +2,13 @@
 //!
 //! Requests are sampled on arrival, because a failed write or a multi has no path by the time it is answered.
 
+use super::ended_sessions::name_of;
 use crate::metrics::Metrics;
 use crate::metrics::top::FrameSampler;
 use crate::proto::{MultiCursor, OpCode, Request};
 use crate::replica::{Conn, ConnPhase};
 use crate::types::Instant;
-use crate::types::load::{LOAD_REPORT_PATH, Load};
+use crate::types::load::{LOAD_REPORT_PATH, Load, NAMED_SCHEMES};
 use crate::types::path::HISTORY_PREFIX;
 
 thread_local! {
@@ -32,8 +33,12 @@ pub(super) fn count_reply(metrics: &Metrics, conn: &Conn, path: &str, bytes: usi
 /// Calls `visit` with the principal and the address under which a client is listed.
 pub(super) fn with_client_names(conn: &Conn, visit: impl FnOnce(&str, &str)) {
     let address = conn.peer.ip().to_string();
-    match conn.login() {
-        Some(login) => visit(&login.principal, &address),
+    if let Some(login) = conn.login() {
+        return visit(&login.principal, &address);
+    }
+    let identities = conn.identities();
+    match NAMED_SCHEMES.iter().find_map(|scheme| identities.iter().find(|id| id.scheme == *scheme)) {
+        Some(id) => visit(&name_of(id), &address),
         None => visit(&["ip:", address.as_str()].concat(), &address),
     }
 }

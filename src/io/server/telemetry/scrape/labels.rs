@@ -141,6 +141,16 @@ mod tests {
     }
 
     #[test]
+    fn certificates_and_digest_users_are_labelled_by_their_address() {
+        let mut report = LoadReport::default();
+        for name in ["x509:CN=payroll", "digest:payroll"] {
+            report.record_client(name, "::1", &Load { requests: 1, ..Load::default() });
+        }
+        let labels = Labels::new(Audience::Anonymous, None).busiest_principals(&report.logins);
+        assert_eq!(labels, [("ip:::1".to_owned(), 2)]);
+    }
+
+    #[test]
     fn the_oldest_key_stands_for_its_service() {
         let key =
             |principal: &str, age| KeytabKey { principal: principal.to_owned(), kvno: 1, age, expires: None };

@@ -1,4 +1,4 @@
-//! Operator actions on a running server, shared by the console and the rescue socket.
+//! Operator actions on a running server, shared by the console, the client port and the rescue socket.
 //!
 //! Each action blocks until it has completed, for at most [`ACTION_TIMEOUT_MS`]. The caller is responsible
 //! for checking that the user is authorized.
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crate::limits::ACTION_TIMEOUT_MS;
 use crate::member::{MemberInput, TransferError};
 use crate::replica::Input;
-use crate::server::runtime::CoreMessage;
+use crate::server::runtime::message::CoreMessage;
 use crate::server::runtime::state::ServerState;
 use crate::types::{ServerId, SessionId};
 
@@ -89,6 +89,15 @@ pub(crate) fn transfer(state: &ServerState, to: Option<ServerId>) -> Result<Serv
         return Err(ActionError::ElectedAgain);
     }
     Ok(leader)
+}
+
+/// Waits until this member serves under a leader that was elected after `epoch`, and returns that leader.
+pub(crate) fn next_leader(state: &ServerState, epoch: u32) -> Result<ServerId, ActionError> {
+    let status = state.ensemble_status().ok_or(ActionError::Standalone)?;
+    wait_for(Instant::now() + ACTION_TIMEOUT, || {
+        let role = status.role();
+        role.leader.filter(|_| role.epoch > epoch && status.serves())
+    })
 }
 
 fn wait_for<T>(deadline: Instant, poll: impl Fn() -> Option<T>) -> Result<T, ActionError> {

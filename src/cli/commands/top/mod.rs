@@ -1,6 +1,9 @@
 //! `oxkeeper top`: adds up the load reports of all members, and prints the busiest clients and subtrees.
 
+mod clients;
+
 use std::io::{self, Write};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -8,14 +11,16 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 use crate::admin::console::usage::{LOAD_HEADINGS, PATH_COLUMNS, load_figures};
-use crate::client::{ClientError, HostPort};
+use crate::client::ClientError;
 use crate::common::error::CommandError;
 use crate::common::exit::ExitStatus;
 use crate::common::output;
 use crate::common::progress::Progress;
-use crate::ensemble::connection::survey::parse_member;
-use crate::ensemble::connection::survey::{self, MemberSurvey, MemberUnavailable, SurveyOptions};
-use crate::ensemble::connection::{ConnectionArgs, HEADING};
+use crate::control::views::clients::{ClientOrder, ClientQuery};
+use crate::ensemble::connection::HEADING;
+use crate::ensemble::connection::survey::{MemberSurvey, MemberUnavailable};
+use crate::ensemble::members::{MemberArgs, MemberSessions, print_problems};
+use crate::ensemble::tree_args::parse_znode;
 use crate::error::Code;
 use crate::limits::{TOP_REPORTED, TOP_WINDOW_SECONDS};
 use crate::os::clock;
@@ -25,41 +30,81 @@ use crate::types::{Stat, text};
 const POLL: Duration = Duration::from_millis(50);
 const LINE_WIDTH: usize = 80;
 
-/// Show which clients and subtrees cause the current load
+/// The default of `--limit` for each column, and for the list of clients.
+const LOAD_ROWS: u32 = 5;
+const CLIENT_ROWS: u32 = 1000;
+
+/// The owned and the watched paths that are named for each client.
+const CLIENT_PATHS: usize = 5;
+
+/// Show the load by client and subtree, or list all clients
 ///
 /// Asks every member of the ensemble. You must authenticate as a super user, or as a user with an admin role.
 /// Requests and bytes are estimates for the last 30 seconds. The other columns show the present state.
 ///
+/// With --clients, lists each session with its identities, the busiest first. Add --path to see who holds a lock, or
+/// who watches a znode.
+///
 /// Exits with status 0 if every member answered, 1 if any is missing, and 2 if the list of members could not be
-/// determined.
+/// determined. With --clients, the status is also 2 if no member answered.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
   oxkeeper top --kerberos
+  oxkeeper top --clients --kerberos
+  oxkeeper top --clients --path /hadoop-ha --kerberos
   oxkeeper top --sort watches --limit 20 --server zk1:2281 --tls-ca ca.pem --kerberos")]
 pub(crate) struct TopArgs {
+    /// List the sessions of all members, with their clients
+    #[arg(long)]
+    clients: bool,
+    /// Only the clients with this text in a principal or another identity; implies --clients
+    #[arg(long, value_name = "TEXT")]
+    identity: Option<String>,
+    /// Only the clients at this IP address; implies --clients
+    #[arg(long, value_name = "IP")]
+    address: Option<IpAddr>,
+    /// Only the clients that own or watch this znode, or one below it; implies --clients
+    #[arg(long, value_name = "PATH", value_parser = parse_znode)]
+    path: Option<String>,
     /// Choose and order the rows by this column [default: show the highest rows of every column]
     #[arg(long, value_name = "COLUMN")]
     sort: Option<SortColumn>,
-    /// How many of the highest rows of a column to show
-    #[arg(long = "limit", value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(TOP_REPORTED)))]
-    top: u16,
+    /// How many of the highest rows of a column to show, at most 100 [default: 5], or how many clients [default: 1000]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
-    /// A member's client address, if it cannot be derived from the configuration
-    #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = parse_member)]
-    member: Vec<(u64, HostPort)>,
-    /// How long to wait for a connection to each server, and for its report
-    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    timeout: u64,
     /// Take addresses, TLS and Kerberos settings from this zoo.cfg [default: the installed zoo.cfg]
     #[arg(long, value_name = "ZOO_CFG", help_heading = HEADING)]
     config: Option<PathBuf>,
-    /// Set a system property of ZooKeeper's Java client
-    #[arg(short = 'D', value_name = "NAME=VALUE", help_heading = HEADING)]
-    property: Vec<String>,
     #[command(flatten)]
-    connection: ConnectionArgs,
+    members: MemberArgs,
+}
+
+impl TopArgs {
+    fn lists_clients(&self) -> bool {
+        self.clients || self.identity.is_some() || self.address.is_some() || self.path.is_some()
+    }
+
+    fn client_query(&self) -> Result<ClientQuery, CommandError> {
+        let order = match self.sort {
+            None | Some(SortColumn::Requests) => ClientOrder::Requests,
+            Some(SortColumn::Watches) => ClientOrder::Watches,
+            Some(_) => {
+                return Err(CommandError::Usage("clients can be sorted by requests or watches".to_owned()));
+            }
+        };
+        Ok(ClientQuery {
+            identity: self.identity.clone(),
+            address: self.address,
+            path: self.path.clone(),
+            order,
+            limit: self.limit.unwrap_or(CLIENT_ROWS) as usize,
+            paths: CLIENT_PATHS,
+            ..ClientQuery::default()
+        })
+    }
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
@@ -129,24 +174,31 @@ struct EnsembleLoad {
 
 /// Runs `oxkeeper top` and returns the exit status.
 pub(crate) fn run(args: &TopArgs) -> ExitStatus {
-    let printed = gather(args).and_then(|load| {
-        load.print(args.json)?;
-        Ok(ExitStatus::success_if(load.problems.is_empty()))
-    });
+    let printed = if args.lists_clients() { list_clients(args) } else { show_load(args) };
     printed.unwrap_or_else(|error| error.report("top", ExitStatus::NoResult))
 }
 
+fn list_clients(args: &TopArgs) -> Result<ExitStatus, CommandError> {
+    let query = args.client_query()?;
+    let connection = args.members.resolve(args.config.clone())?;
+    let members = MemberSessions::open(&args.members.survey(&connection)?, args.members.timeout());
+    clients::run(members, query, args.json)
+}
+
+fn show_load(args: &TopArgs) -> Result<ExitStatus, CommandError> {
+    let load = gather(args)?;
+    load.print(args.json)?;
+    Ok(ExitStatus::success_if(load.problems.is_empty()))
+}
+
 fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
-    if args.connection.has_chroot() {
-        let why = "the report covers the whole tree; remove the chroot from --server";
-        return Err(CommandError::Usage(why.to_owned()));
+    let limit = args.limit.unwrap_or(LOAD_ROWS);
+    if limit > u32::from(TOP_REPORTED) {
+        return Err(CommandError::Usage(format!("without --clients, --limit is at most {TOP_REPORTED}")));
     }
-    let config = args.config.clone().or_else(|| args.connection.default_config());
-    let connection = args.connection.resolve(config.as_deref(), &args.property)?;
-    let timeout = Duration::from_secs(args.timeout);
-    let options =
-        SurveyOptions { addresses: args.member.iter().cloned().collect(), timeout, confirms_members: false };
-    let found = survey::run(&connection, &options).map_err(|error| CommandError::Usage(error.to_string()))?;
+    let connection = args.members.resolve(args.config.clone())?;
+    let timeout = args.members.timeout();
+    let found = args.members.survey(&connection)?;
     let mut sum = LoadReport::default();
     let mut members = Vec::new();
     let mut problems = Vec::new();
@@ -164,7 +216,7 @@ fn gather(args: &TopArgs) -> Result<EnsembleLoad, CommandError> {
     problems.extend(found.membership_problem());
     let measures = args.sort.map_or_else(|| Load::MEASURES.to_vec(), |column| vec![column.measure()]);
     let rows = |table: &LoadTable| -> Vec<LoadRow> {
-        let highest = table.highest(&measures, usize::from(args.top));
+        let highest = table.highest(&measures, limit as usize);
         highest.into_iter().map(|(name, load)| LoadRow { name: name.to_owned(), load: *load }).collect()
     };
     Ok(EnsembleLoad {
@@ -214,7 +266,10 @@ impl EnsembleLoad {
         print_table(&mut out, "ADDRESS", &self.addresses, LOAD_HEADINGS.len())?;
         print_table(&mut out, "TOP-LEVEL SUBTREE", &self.top_level, PATH_COLUMNS)?;
         print_table(&mut out, "SUBTREE", &self.subtrees, PATH_COLUMNS)?;
-        self.problems.iter().for_each(|problem| eprintln!("incomplete: {problem}"));
+        if !self.members.is_empty() {
+            writeln!(out, "\nAdd --clients to see the single sessions.")?;
+        }
+        print_problems(&self.problems);
         out.flush()
     }
 }

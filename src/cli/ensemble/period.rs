@@ -8,6 +8,8 @@ use jiff::{Timestamp, ZonedDateTime};
 
 use crate::backup::point::parse_time;
 use crate::common::age::parse_age_ms;
+use crate::common::error::CommandError;
+use crate::os::clock;
 use crate::types::java::rfc3339;
 
 /// A year in which every day of the journal's format exists.
@@ -15,7 +17,7 @@ const LEAP_YEAR: i16 = 2000;
 
 /// A time as it was given on the command line.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum TimeSpec {
+pub(crate) enum TimeSpec {
     AgeMs(i64),
     UnixMs(i64),
     Local(DateTime),
@@ -55,12 +57,12 @@ impl FromStr for TimeSpec {
 
 impl TimeSpec {
     /// Returns the start of a period. If the clocks were set back and the time occurred twice, it is the earlier one.
-    pub(super) fn as_start(self, now: &ZonedDateTime) -> Result<i64, jiff::Error> {
+    fn as_start(self, now: &ZonedDateTime) -> Result<i64, jiff::Error> {
         self.resolve(now, Disambiguation::Earlier)
     }
 
     /// Returns the end of a period. A time of day is the first such time from the period's start on.
-    pub(super) fn as_end(self, start_ms: Option<i64>, now: &ZonedDateTime) -> Result<i64, jiff::Error> {
+    fn as_end(self, start_ms: Option<i64>, now: &ZonedDateTime) -> Result<i64, jiff::Error> {
         let (TimeSpec::TimeOfDay(time), Some(start_ms)) = (self, start_ms) else {
             return self.resolve(now, Disambiguation::Later);
         };
@@ -86,8 +88,33 @@ impl TimeSpec {
     }
 }
 
+/// Returns the start and the end of a period, and prints how they were read.
+pub(crate) fn announce(
+    since: Option<TimeSpec>,
+    until: Option<TimeSpec>,
+) -> Result<(Option<i64>, Option<i64>), CommandError> {
+    let invalid =
+        |e: jiff::Error| CommandError::Usage(format!("--since or --until is not a valid time: {e}"));
+    let zone = TimeZone::try_system().unwrap_or(TimeZone::UTC);
+    let now = Timestamp::from_millisecond(clock::wall_ms()).map_err(invalid)?.to_zoned_datetime(zone);
+    let since = since.map(|since| since.as_start(&now)).transpose().map_err(invalid)?;
+    let until = until.map(|until| until.as_end(since, &now)).transpose().map_err(invalid)?;
+    for (option, ms) in [("--since", since), ("--until", until)] {
+        if let Some(ms) = ms {
+            eprintln!("{option} is {}", describe(ms, now.time_zone()));
+        }
+    }
+    if since.zip(until).is_some_and(|(since, until)| since > until) {
+        return Err(CommandError::Usage("--since is later than --until".to_owned()));
+    }
+    if since.is_some_and(|since| since > clock::wall_ms()) {
+        return Err(CommandError::Usage("--since is in the future; check its time zone".to_owned()));
+    }
+    Ok((since, until))
+}
+
 /// Formats a time in `zone`, and in UTC as the events have it.
-pub(super) fn describe(ms: i64, zone: &TimeZone) -> String {
+fn describe(ms: i64, zone: &TimeZone) -> String {
     match Timestamp::from_millisecond(ms) {
         Ok(time) => {
             format!("{} ({})", time.to_zoned_datetime(zone.clone()).strftime("%F %T %:z"), rfc3339(ms))
