@@ -82,6 +82,10 @@ impl RecordSearch<'_> {
 
     fn search(&mut self, file: &File) -> io::Result<()> {
         let metadata = file.metadata()?;
+        // The search runs backward from the end, and a pipe would look empty.
+        if !metadata.is_file() {
+            return Err(io::Error::new(ErrorKind::InvalidInput, "not a regular file"));
+        }
         if self.inodes.contains(&metadata.ino()) {
             return Ok(());
         }
@@ -326,6 +330,12 @@ mod tests {
 
     fn of_znode(file: &Path, znode: &str, limit: usize) -> io::Result<AuditRecords> {
         search(file, &AuditQuery::of_znode(znode, limit), None, &mut |_| true)
+    }
+
+    #[test]
+    fn a_device_is_not_taken_for_an_empty_trail() {
+        let error = of_znode(Path::new("/dev/null"), "/a", 1).unwrap_err();
+        assert_eq!(error.to_string(), "/dev/null: not a regular file");
     }
 
     #[test]

@@ -37,6 +37,8 @@ pub struct ClientQuery {
     pub path: Option<String>,
     /// If there are any, exactly these sessions are listed, and `path` only selects the znodes in their rows.
     pub sessions: Vec<i64>,
+    /// Whether a member reads its session journal for those of `sessions` that it does not remember.
+    pub reads_journal: bool,
     /// The sessions through which the command itself asks.
     pub except: Vec<i64>,
     pub order: ClientOrder,

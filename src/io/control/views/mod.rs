@@ -191,11 +191,15 @@ impl<T: Transport> AllMembers<T> {
         // and knows it only from the session journal. Asking for the session itself settles both.
         let open: Vec<i64> =
             list.rows.iter().filter(|row| row.connection.is_none()).map(|row| row.session).collect();
-        if query.sessions.is_empty() && !open.is_empty() {
+        if !open.is_empty() {
             let mut rows = list.rows;
             for sessions in open.chunks(clients::SESSIONS_PER_QUERY) {
-                let again =
-                    ClientQuery { sessions: sessions.to_vec(), limit: sessions.len(), ..query.clone() };
+                let again = ClientQuery {
+                    sessions: sessions.to_vec(),
+                    limit: sessions.len(),
+                    reads_journal: true,
+                    ..query.clone()
+                };
                 rows.extend(self.client_reports(&again).into_iter().flat_map(|part| part.rows));
             }
             list.rows = clients::join(rows);

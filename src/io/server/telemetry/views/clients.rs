@@ -58,7 +58,8 @@ impl Source<'_> {
             let figure = candidate.conn.as_ref().map_or(0, |conn| self.figure(conn, query.order));
             (Reverse(figure), candidate.session.cast_unsigned())
         });
-        let journal = if is_by_id { self.journal_records(&candidates) } else { HashMap::new() };
+        let journal =
+            if is_by_id && query.reads_journal { self.journal_records(&candidates) } else { HashMap::new() };
         let rows = candidates.into_iter().filter_map(|candidate| {
             let record = journal.get(&candidate.session);
             let mut row = self.client(&candidate, record);
