@@ -72,7 +72,7 @@ setup:      ## install what building and testing need, as far as this machine al
 
 ### Releases
 
-package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and checksums, in ./dist (needs micromamba); the build is reproducible
+package:    ## build the deb, RPM and tarball with their SBOM, debug symbols and checksums, in ./dist (needs rustup and micromamba); the build is reproducible
 	@packaging/setup.sh package
 	@packaging/package.sh
 

@@ -68,6 +68,7 @@ stage() { # stage BINARY
 }
 
 build_and_stage() {
+    install_rust
     install_toolchain
     # OpenSSL records the time of its build too.
     OXKEEPER_COMMIT=${OXKEEPER_COMMIT:-${binary_commit:-unknown}} SOURCE_DATE_EPOCH=${binary_time:-$SOURCE_DATE_EPOCH} build_portable

@@ -7,17 +7,20 @@ SYSTEM_LIBRARIES='ld-linux.*|lib(c|m|dl|rt|pthread|gcc_s|gssapi_krb5|krb5|k5cryp
 
 # Writes wrappers for rustc and the C compiler that keep the paths of this machine out of the binary. RUSTFLAGS and
 # CFLAGS cannot do this: Cargo hashes the first into symbol names, and OpenSSL stores the second as a string.
+# shellcheck disable=SC2154 # install_rust sets rust
 write_wrappers() { # write_wrappers TARGET_DIRECTORY
-    local prefix rust='' c=''
+    local prefix remap='' c='' commit
+    # With the component rust-src, rustc names the standard library's files by their local path.
+    commit=$("$rust/bin/rustc" -vV | sed -n 's/^commit-hash: //p')
     for prefix in "$1=/usr/src/target" "${CARGO_HOME:-$HOME/.cargo}=/usr/src/cargo" "$PWD=/usr/src/oxkeeper" \
-        "$TOOLCHAINS=/usr/src/toolchain"; do
-        rust+=" --remap-path-prefix='$prefix'"
+        "$TOOLCHAINS=/usr/src/toolchain" "$rust/lib/rustlib/src/rust=/rustc/$commit"; do
+        remap+=" --remap-path-prefix='$prefix'"
         c+=" '-ffile-prefix-map=$prefix'"
     done
     # OpenSSL would look for loadable modules in the directory that it was built in.
     for prefix in MODULESDIR ENGINESDIR; do c+=" -U$prefix '-D$prefix=\"/nonexistent\"'"; done
     mkdir -p "$1/bin"
-    printf '#!/bin/sh\nexec "$@"%s\n' "$rust" > "$1/bin/rustc-wrapper"
+    printf '#!/bin/sh\nexec "$@"%s\n' "$remap" > "$1/bin/rustc-wrapper"
     printf '#!/bin/sh\nexec %s-gcc "$@"%s\n' "$TRIPLE" "$c" > "$1/bin/portable-gcc"
     chmod +x "$1/bin/rustc-wrapper" "$1/bin/portable-gcc"
 }
@@ -32,8 +35,8 @@ build_portable() {
     # The system's Kerberos may use the system's OpenSSL, so the copy inside the binary must not export its symbols.
     local link='-Clink-arg=-Wl,--exclude-libs,ALL -Clink-arg=-Wl,--allow-shlib-undefined'
     say "building the release binary for $ARCH with glibc $GLIBC"
-    env -u RUSTFLAGS -u CFLAGS -u OPENSSL_NO_VENDOR PATH="$target/bin:$compilers/bin:$PATH" \
-        RUSTC="$compilers/bin/rustc" RUSTC_WRAPPER="$target/bin/rustc-wrapper" CARGO_TARGET_DIR="$target" \
+    env -u RUSTFLAGS -u CFLAGS -u OPENSSL_NO_VENDOR PATH="$target/bin:$rust/bin:$compilers/bin:$PATH" \
+        RUSTC="$rust/bin/rustc" RUSTC_WRAPPER="$target/bin/rustc-wrapper" CARGO_TARGET_DIR="$target" \
         "CC_$name=portable-gcc" "AR_$name=$TRIPLE-ar" "RANLIB_$name=$TRIPLE-ranlib" \
         "CARGO_TARGET_${name^^}_LINKER=$TRIPLE-gcc" "CARGO_TARGET_${name^^}_RUSTFLAGS=$link" \
         "BINDGEN_EXTRA_CLANG_ARGS_$name=--sysroot=$compilers/$TRIPLE/sysroot" \

@@ -9,9 +9,9 @@ import datetime
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
+import tomllib
 import uuid
 
 LICENCE_NAMES = ("license", "licence", "copying", "unlicense", "notice")
@@ -43,12 +43,8 @@ def linked(meta):
 
 
 def checksums():
-    # Cargo writes one `key = "value"` per line; Python 3.9 has no TOML parser.
-    found = {}
-    for part in pathlib.Path("Cargo.lock").read_text().split("[[package]]")[1:]:
-        fields = dict(re.findall(r'^(\w+) = "(.*)"$', part, re.MULTILINE))
-        found[fields["name"], fields["version"]] = fields.get("checksum")
-    return found
+    packages = tomllib.loads(pathlib.Path("Cargo.lock").read_text())["package"]
+    return {(package["name"], package["version"]): package.get("checksum") for package in packages}
 
 
 def purl(package):

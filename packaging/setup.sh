@@ -65,9 +65,6 @@ lacking_for_build() {
     libclang                                     || pick libclang-dev clang-libs
     [ -e /usr/include/gssapi/gssapi_krb5.h ]     || pick libkrb5-dev krb5-devel
     [ -e /usr/include/openssl/ssl.h ]            || pick libssl-dev openssl-devel
-    if [ $FAMILY = el ]; then
-        has cargo || want rust-toolset rustfmt clippy
-    fi
 }
 lacking_for_packages() {
     # OpenSSL's build is driven by Perl, and EL9 packages each of its modules separately.
@@ -96,7 +93,7 @@ lacking_for_kerberos() {
     has curl                                     || pick curl curl
 }
 lacking_for_java() {
-    has javac                                    || pick default-jdk-headless java-17-openjdk-devel
+    has javac                                    || pick default-jdk-headless java-25-openjdk-devel
     has mvn                                      || pick maven maven
 }
 lacking_for_tests() {
@@ -196,14 +193,14 @@ install_into_cache() (
     has micromamba || has mamba || return 1
     . packaging/toolchain.sh
     if [ "$MODE" != test ] && [ -z "$CROSS" ] && lacks build; then
-        conda_prefix user-build "gcc=$GCC" binutils "sysroot_$CONDA_PLATFORM=2.28" pkg-config libclang=19 krb5=1.21 openssl=3 ||
+        conda_prefix user-build "gcc=$GCC" binutils "sysroot_$CONDA_PLATFORM=2.28" pkg-config libclang=22 krb5=1.21 openssl=3 ||
             return 1
     fi
     if { [ "$MODE" = run ] || for_tests; } && lacks kerberos; then
         conda_prefix user-kerberos krb5=1.21 openssl=3 curl || return 1
     fi
     if for_tests && lacks java; then
-        conda_prefix user-java openjdk=17 maven=3 && trust_local_authorities "$TOOLCHAINS/user-java"
+        conda_prefix user-java openjdk=25 maven=3 && trust_local_authorities "$TOOLCHAINS/user-java"
     fi
 )
 
@@ -519,15 +516,20 @@ python_packages() { # python_packages NAME REQUIREMENT...
     fi
 }
 
-# --- cargo-deny, and the oldest Rust that Cargo.toml declares -------------------------------------
+# --- tools from conda-forge -----------------------------------------------------------------------
 
 conda_tool() { # conda_tool NAME PACKAGE...
     (. packaging/toolchain.sh && conda_prefix "$@") 2> "$CACHE/$1.log" || not_had "$1" "$(tail -n 1 "$CACHE/$1.log")"
 }
-rust_tools() {
-    conda_tool cargo-deny $CARGO_DENY
-    # Its dependencies include a C compiler, which the machine already has.
-    conda_tool minimum-rust --no-deps "rust=$MIN_RUST" "rust-std-$(uname -m)-unknown-linux-gnu=$MIN_RUST"
+
+# Hadoop 3.4 does not run on Java 24 and later, and only up to Java 17 does ZooKeeper's text depend on its locale.
+java_17() {
+    local home
+    for home in /usr/lib/jvm/java-17-*; do
+        [ ! -x "$home/bin/javac" ] || { ln -sfn "$home" "$CACHE/java-17"; return; }
+    done
+    conda_tool java-17 openjdk=17
+    ln -sfn "$CACHE/toolchain/java-17/lib/jvm" "$CACHE/java-17"
 }
 
 # --- mdBook: builds the manual as a site ----------------------------------------------------------
@@ -551,10 +553,8 @@ if [ "$MODE" = docs ]; then
     exit 1
 fi
 
-# Rust is checked before anything is installed, except on EL9, where it is one of the packages.
-[ "$MODE" = test ] || [ $FAMILY = el ] || check_rust || exit 1
+[ "$MODE" = test ] || check_rust || exit 1
 install_packages || exit 1
-[ "$MODE" = test ] || [ $FAMILY != el ] || check_rust || exit 1
 
 if for_tests; then
     current_zookeepers
@@ -565,7 +565,8 @@ if for_all_tests; then
     kazoo
     python_packages ruff ruff==0.17.8 mypy==2.5.0
     python_packages grafana-sdk 'grafana-foundation-sdk==1769699379!11.6.0'
-    rust_tools
+    java_17
+    conda_tool cargo-deny $CARGO_DENY
     conda_tool actionlint --no-deps actionlint=1.7
     site_builder || not_had mdbook "$(tail -n 1 "$CACHE/mdbook.log")"
     c_sasl

@@ -27,7 +27,7 @@ jobs:
     timeout-minutes: 240
     container:
       # The version is fixed, so that a new release of Clippy cannot fail an unrelated change.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # Tests create network namespaces and mounts, and need an init process that reaps stopped daemons.
       options: --privileged --init
     steps:

@@ -51,6 +51,6 @@ fn build(binary: &Path) -> io::Result<String> {
     let output = output.map_err(|e| io::Error::other(format!("cannot run {}: {e}", binary.display())))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let version = text.split_once("-oxkeeper-").and_then(|(_, rest)| rest.split_ascii_whitespace().next());
-    let checksum = Sha256::digest(fs::read(binary)?);
-    Ok(format!("{}, SHA-256 of the binary `{checksum:x}`", version.unwrap_or("of an unknown version")))
+    let checksum = hex::encode(Sha256::digest(fs::read(binary)?));
+    Ok(format!("{}, SHA-256 of the binary `{checksum}`", version.unwrap_or("of an unknown version")))
 }

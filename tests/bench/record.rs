@@ -89,7 +89,8 @@ impl Record {
 
     /// Returns a name that only records with the same conditions and the same `location` share.
     pub fn file_name(&self, location: &str) -> String {
-        format!("{:.16x}.json", Sha256::digest(format!("{location}\n{}", self.conditions.join("\n"))))
+        let key = Sha256::digest(format!("{location}\n{}", self.conditions.join("\n")));
+        format!("{}.json", hex::encode(&key[..8]))
     }
 
     pub fn load(file: &Path) -> io::Result<Self> {

@@ -134,7 +134,7 @@ fn hashes_are_right_even_if_openssl_has_no_provider() {
     expect(&mut wire, OpCode::Create, &create, Code::Ok);
     server.stop();
     let text = std::fs::read_to_string(&path).expect("a file");
-    assert!(text.contains(&format!("...(sha256 {:x})", Sha256::digest(&znode))), "{text}");
+    assert!(text.contains(&format!("...(sha256 {})", hex::encode(Sha256::digest(&znode)))), "{text}");
     assert_chain_intact(&path);
 }
 

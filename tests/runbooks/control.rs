@@ -32,7 +32,7 @@ pub fn prepare() -> Result<()> {
 /// Each attempt has a control of its own, because ZooKeeper's outcome can depend on timing too.
 pub fn observations(sequence: &Sequence, attempt: u32) -> Result<Vec<Observation>> {
     let key = Sha256::digest(format!("{VERSION}{}{sequence}", site::SETTINGS));
-    let path = store_dir().join(format!("{}.{key:.16x}.{attempt}.json", sequence.name));
+    let path = store_dir().join(format!("{}.{}.{attempt}.json", sequence.name, hex::encode(&key[..8])));
     if let Some(stored) = fs::read(&path).ok().and_then(|json| serde_json::from_slice(&json).ok()) {
         return Ok(stored);
     }

@@ -27,6 +27,12 @@ pub fn java_conf() -> PathBuf {
     root().join("java/conf")
 }
 
+/// Returns the directory with the programs of Java 17. Hadoop 3.4 does not run on Java 24 and later, and only
+/// up to Java 17 does ZooKeeper's text depend on its locale.
+pub fn java_17() -> Result<PathBuf, Missing> {
+    root().join("java-17/bin").canonicalize().map_err(|_| why_not("java-17"))
+}
+
 /// Returns the path of Debian's ZooKeeper 3.8.0 jar. Its manifest lists its dependencies.
 pub fn debian_jar() -> Result<PathBuf, Missing> {
     existing("/usr/share/java/zookeeper.jar", "debian-zkcli")

@@ -101,7 +101,8 @@ pub fn zkcli_plain(kind: Kind, address: &str) -> Result<Command, Missing> {
 /// Fails if that version is not installed.
 pub fn serve_command(kind: Kind, spec: &Spec, config: &Path) -> Result<Command, Missing> {
     let heap = if spec.heap_mib == 0 { 256 } else { spec.heap_mib };
-    let mut command = Command::new("java");
+    let jvm = if spec.locale.is_empty() { "java".into() } else { cache::java_17()?.join("java") };
+    let mut command = Command::new(jvm);
     command.arg(format!("-Xmx{heap}m"));
     if !spec.full_jit {
         command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);

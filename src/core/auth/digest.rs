@@ -6,7 +6,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha1::Digest;
-use sha3::digest::ExtendableOutput;
+use shake::ExtendableOutput;
 use zeroize::Zeroizing;
 
 use crate::config::settings::{DigestAlgorithm, DigestCharsets};
@@ -38,8 +38,8 @@ fn id_of(algorithm: DigestAlgorithm, user_password: &str, hashed: &[u8]) -> Stri
         DigestAlgorithm::Sha3_256 => encoded::<sha3::Sha3_256>,
         DigestAlgorithm::Sha3_384 => encoded::<sha3::Sha3_384>,
         DigestAlgorithm::Sha3_512 => encoded::<sha3::Sha3_512>,
-        DigestAlgorithm::Shake128 => encoded_with_length::<sha3::Shake128, 32>,
-        DigestAlgorithm::Shake256 => encoded_with_length::<sha3::Shake256, 64>,
+        DigestAlgorithm::Shake128 => encoded_with_length::<shake::Shake128, 32>,
+        DigestAlgorithm::Shake256 => encoded_with_length::<shake::Shake256, 64>,
     };
     format!("{user}:{}", hash(hashed))
 }

@@ -415,7 +415,7 @@ impl<D: Disk> MemberWorker<D> {
             done.push(DiskDone::FilesNotKept(WithoutRemedy(&cause).to_string().into()));
         }
         self.trial_delay = if self.storage().has_waiting_last_copy() { LAST_COPY_RETRY_CHECKS } else { 0 };
-        self.blocked = Some(write).filter(|_| !mutant::on("unrecorded-epoch-stands-again"));
+        self.blocked = (!mutant::on("unrecorded-epoch-stands-again")).then_some(write);
         done.push(self.report_state(StorageState::Full));
     }
 

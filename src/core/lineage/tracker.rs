@@ -277,7 +277,7 @@ impl LineageTracker {
     /// better evidence than the spans, which lack a standalone writer if the logs were copied without the lineage.
     pub(super) fn has_last_of(&self, other: &HistorySummary) -> Option<bool> {
         let own = self.recent[self.recent_index(other.lineage.last())?];
-        Some(own == other.last_hash?).filter(|_| !mutant::on("last-hash-ignored"))
+        (!mutant::on("last-hash-ignored")).then_some(own == other.last_hash?)
     }
 
     /// Like [`LineageTracker::has_last_of`], for the other history's last change to a znode.

@@ -446,7 +446,7 @@ const HASH_BLOCK: usize = 128;
 
 /// Returns, for each complete block of `text`, the hash of everything up to the end of that block.
 fn chained_blocks(state: &FixedState, text: &str) -> impl Iterator<Item = u64> {
-    text.as_bytes().chunks_exact(HASH_BLOCK).scan(None, move |chain, block| {
+    text.as_bytes().as_chunks::<HASH_BLOCK>().0.iter().scan(None, move |chain, block| {
         *chain = Some(hash_after(state, *chain, block));
         *chain
     })

@@ -49,7 +49,7 @@ impl CommandLimiter {
     /// been reached.
     pub(crate) fn admit(&self, now: Instant) -> Option<CommandPermit> {
         let take = |n: usize| (n < FOUR_LETTER_AT_ONCE).then_some(n + 1);
-        self.running.fetch_update(AcqRel, Relaxed, take).ok()?;
+        self.running.try_update(AcqRel, Relaxed, take).ok()?;
         // Create the permit before checking the bucket. If the bucket is empty, the permit is dropped,
         // which undoes the increment above.
         let permit = CommandPermit(Arc::clone(&self.running));

@@ -205,7 +205,7 @@ mod tests {
         let mut last = ChainLink { number: 9, hash: [7; 32] };
         append(&mut out, Layout::Java, "a=b", &mut last);
         let hash = sha2::Sha256::new().chain_update([7; 32]).chain_update("a=b\tchain=10:").finalize();
-        assert_eq!(String::from_utf8(out).unwrap(), format!("a=b\tchain=10:{hash:x}\n"));
+        assert_eq!(String::from_utf8(out).unwrap(), format!("a=b\tchain=10:{}\n", hex::encode(hash)));
     }
 
     #[test]

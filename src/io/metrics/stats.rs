@@ -53,7 +53,7 @@ impl BufferStats {
     #[cold]
     fn lower(&self, size: i64) {
         let lower = |now| (now == NONE || size < now).then_some(size);
-        let _ = self.min.fetch_update(Relaxed, Relaxed, lower);
+        let _ = self.min.try_update(Relaxed, Relaxed, lower);
     }
 
     /// Returns the current sizes.

@@ -41,7 +41,7 @@ impl LargeBudget {
             return Some(LargeGuard { budget: Arc::clone(self), length: 0 });
         }
         let add = |taken: usize| taken.checked_add(length).filter(|sum| *sum <= self.limit);
-        let taken = self.reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        let taken = self.reserved.try_update(Ordering::Relaxed, Ordering::Relaxed, add);
         taken.ok().map(|_| LargeGuard { budget: Arc::clone(self), length })
     }
 

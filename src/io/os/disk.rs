@@ -137,7 +137,7 @@ impl Disk for RealDisk {
 
     fn identity(&self, path: &Path) -> Option<u64> {
         let kind = file_system_type(path)?;
-        Some(path.metadata().ok()?.ino()).filter(|_| STABLE_INODES.contains(&kind))
+        STABLE_INODES.contains(&kind).then_some(path.metadata().ok()?.ino())
     }
 
     fn is_same_file_system(&self, a: &Path, b: &Path) -> bool {

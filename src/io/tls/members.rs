@@ -187,7 +187,7 @@ impl HostCheck<'_> {
         }
         let own_fits = self.matches_member(shown_own, issuers, self.me);
         let others = self.other_member_certificates(shown_own, material);
-        let mut wrong: Vec<&CertificateDer<'_>> = Some(shown_own).filter(|_| !own_fits).into_iter().collect();
+        let mut wrong: Vec<&CertificateDer<'_>> = (!own_fits).then_some(shown_own).into_iter().collect();
         wrong.extend(others.iter().filter(|der| !self.matches_member(der, &[], None)));
         let first = wrong.first()?;
         let host =

@@ -12,7 +12,7 @@ watcher=
 start_elector() {
     local home=$work/admin/root/opt/elector
     [ -d "$work/elector" ] ||
-        javac -J-XX:TieredStopAtLevel=1 -nowarn -proc:none -cp "$HADOOP/*" -d "$work/elector" \
+        javac -J-XX:TieredStopAtLevel=1 --release 17 -nowarn -proc:none -cp "$HADOOP/*" -d "$work/elector" \
             tests/interop/clients/hadoop/{Actor,Zkfc}.java || return 1
     cp -r "$work/elector" "$home" && cp "$HADOOP"/*.jar "$home" && on admin "$1"'
         echo "{ echo format; echo join; sleep infinity; } | java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC \

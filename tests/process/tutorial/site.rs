@@ -79,17 +79,17 @@ impl Site {
     /// Returns an error if this machine lacks the programs or the permissions.
     pub fn start(members: &[&'static str]) -> Result<Site, Missing> {
         let jars = cache::jars("hadoop-3.4.1")?;
+        cache::java_17()?;
         let dir = Dir::new("tutorial");
         let mut probe = Command::new("unshare");
         probe.args(["--mount", "--uts", "--pid", "--fork", "sh", "-ec"]).current_dir(dir.path());
         probe.arg(
-            "PATH=$PATH:/usr/sbin; for p in krb5kdc kadmin.local javac nsenter runuser curl; do command -v $p; done
+            "PATH=$PATH:/usr/sbin; for p in krb5kdc kadmin.local nsenter runuser curl; do command -v $p; done
              mkdir probe; mount -t tmpfs tmpfs probe; cd probe; mkdir upper work
              mount -t overlay overlay -o lowerdir=/var/backups,upperdir=upper,workdir=work /var/backups",
         );
-        process::probe(probe).map_err(|why| {
-            Missing::new(format!("needs a KDC, a JDK, namespaces and overlay mounts: {why}"))
-        })?;
+        process::probe(probe)
+            .map_err(|why| Missing::new(format!("needs a KDC, namespaces and overlay mounts: {why}")))?;
         let names = [&[ADMIN, NAMENODE], members].concat();
         let network = Network::new(names.len())?;
         let class_path =
@@ -125,7 +125,7 @@ impl Site {
 
     fn compile_clients(&self) {
         let hadoop = sources().join("../../interop/clients/hadoop");
-        let mut javac = Command::new("javac");
+        let mut javac = Command::new(cache::java_17().unwrap().join("javac"));
         javac.args(["-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-cp", &self.class_path, "-d"]);
         javac.arg(self.dir.path());
         javac.args([hadoop.join("Actor.java"), hadoop.join("Zkfc.java"), sources().join("Writer.java")]);
@@ -253,5 +253,6 @@ impl Site {
 
 fn search_path() -> String {
     let inherited = std::env::var("PATH").unwrap_or_default();
-    format!("{}:/usr/bin:/usr/sbin:{inherited}", sources().join("bin").display())
+    let jdk = cache::java_17().unwrap();
+    format!("{}:{}:/usr/bin:/usr/sbin:{inherited}", sources().join("bin").display(), jdk.display())
 }

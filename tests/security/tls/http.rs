@@ -60,7 +60,7 @@ fn scrape(pki: &Pki, port: u16, key: Option<&str>) -> (u16, String) {
     command.arg(format!("https://localhost:{port}/metrics"));
     let (_, printed) = process::run(command, None, LIMIT).expect("curl runs");
     // curl may print an error message after the status.
-    let (body, rest) = printed.rsplit_once("\n").map_or(("", printed.as_str()), |parts| parts);
+    let (body, rest) = printed.rsplit_once("\n").unwrap_or(("", printed.as_str()));
     match rest.trim().parse() {
         Ok(status) => (status, body.to_owned()),
         Err(_) => (0, printed),

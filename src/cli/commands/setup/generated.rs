@@ -116,7 +116,7 @@ fn baseline_of(config: &Path) -> PathBuf {
 }
 
 fn checksum(content: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(content))
+    hex::encode(Sha256::digest(content))
 }
 
 /// Returns a file's lines without comments, and without the lists of members, which earlier releases did not

@@ -116,7 +116,7 @@ fn generate() -> Result<Zeroizing<String>, SetupError> {
 }
 
 fn marker(new: &str) -> String {
-    let hash = format!("{:x}", Sha256::digest(new));
+    let hash = hex::encode(Sha256::digest(new));
     format!("# The SHA-256 hash of the new secret begins with {}.", &hash[..8])
 }
 

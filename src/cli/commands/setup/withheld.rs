@@ -63,8 +63,7 @@ fn settings(content: &[u8]) -> Settings {
         .into_iter()
         .filter(|entry| !is_server(&entry.key))
         .map(|entry| {
-            let mut checksum =
-                format!("{:x}", Sha256::digest(format!("{}={}", entry.key, entry.value.trim())));
+            let mut checksum = hex::encode(Sha256::digest(format!("{}={}", entry.key, entry.value.trim())));
             checksum.truncate(CHECKSUM_DIGITS);
             (entry.key, checksum)
         })

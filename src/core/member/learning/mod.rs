@@ -395,7 +395,7 @@ impl Learning {
         let ends_at = match packet.kind {
             PacketKind::Diff => None,
             // A relaying follower may lag, so its zxid does not show where the leader's history ends.
-            PacketKind::Trunc | PacketKind::Snap => Some(packet.zxid).filter(|_| !self.uplink.is_relayed()),
+            PacketKind::Trunc | PacketKind::Snap => (!self.uplink.is_relayed()).then_some(packet.zxid),
             _ => return None,
         };
         Some(SyncOffer { leader: self.vote.leader, epoch: self.learner.epoch(), ends_at })

@@ -80,7 +80,7 @@ impl ExpectedReplies {
     /// Removes a read whose reply is in the outgoing queue, where it counts with its real size.
     #[inline]
     pub(in crate::replica) fn answered(&self, estimate: u32) {
-        let _ = self.bytes.fetch_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_sub(estimate)));
+        let _ = self.bytes.try_update(Relaxed, Relaxed, |bytes| Some(bytes.saturating_sub(estimate)));
     }
 
     #[inline]

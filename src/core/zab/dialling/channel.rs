@@ -168,7 +168,7 @@ impl Channel {
 
     /// Queues an encoded answer of the pre-vote. Without a connection it is dropped, because the peer will ask again.
     pub fn post_answer(&mut self, frame: Bytes) {
-        self.answer = Some(frame).filter(|_| self.connection != ConnectionState::Down);
+        self.answer = (self.connection != ConnectionState::Down).then_some(frame);
     }
 
     /// Queues an encoded question of the pre-vote, and renews the connection if it is down or unresponsive.

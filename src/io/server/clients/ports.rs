@@ -208,7 +208,7 @@ async fn accept_and_follow_moves(
 /// Server lines write the wildcard address as `0.0.0.0`, whereas a listen address represents it as no host.
 fn to_listen_address(here: &ListenAddress, to: ClientAddress) -> ListenAddress {
     let everywhere = to.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-    let host = Some(to.host).filter(|_| !everywhere);
+    let host = (!everywhere).then_some(to.host);
     ListenAddress { host, port: to.port, ..*here }
 }
 

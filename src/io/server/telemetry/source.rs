@@ -229,7 +229,7 @@ impl StatusSource for WordSource<'_> {
                 quorum.participant = self.mode() != ServerRole::Observer;
                 // A read-only server has no quorum and does not print the membership.
                 quorum.membership =
-                    Some(ensemble_status.membership()).filter(|_| self.mode() != ServerRole::ReadOnly);
+                    (self.mode() != ServerRole::ReadOnly).then(|| ensemble_status.membership());
             }
         }
         conf

@@ -13,7 +13,6 @@ use crate::support::dirs::Dir;
 use crate::support::ensemble::member::Member;
 use crate::support::ensemble::site::REALM;
 use crate::support::ensemble::{Group, Plan, Security};
-use crate::support::pki::require_tool;
 use crate::support::skip::Missing;
 use crate::support::wait::retry;
 use crate::support::{Kind, cache, ox, ports, process};
@@ -48,13 +47,18 @@ pub struct Tools {
     pub kafka: PathBuf,
 }
 
+/// Returns the `java` command that Hadoop runs on. [`Tools::prepare`] must have succeeded.
+pub fn hadoop_java() -> Command {
+    Command::new(cache::java_17().unwrap().join("java"))
+}
+
 impl Tools {
     /// Finds the jars and compiles the test programs.
     ///
     /// # Errors
-    /// Fails if the jars are not in the cache or `javac` is not installed.
+    /// Fails if the jars are not in the cache or Java 17 is not installed.
     pub fn prepare() -> Result<Tools, Missing> {
-        require_tool("javac")?;
+        let jdk = cache::java_17()?;
         let hadoop = cache::jars("hadoop-3.4.1")?;
         let hbase = cache::jars("hbase-2.5.11")?;
         let kafka = cache::jars("kafka-3.9.1")?;
@@ -65,7 +69,7 @@ impl Tools {
             kafka,
         };
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/clients/hadoop");
-        let mut javac = Command::new("javac");
+        let mut javac = Command::new(jdk.join("javac"));
         javac.args(["-nowarn", "-proc:none", "-cp", &tools.jars, "-d"]).arg(tools.classes.path());
         javac.args(
             ["Actor.java", "Zkfc.java", "Rm.java", "Base.java", "Latch.java", "Topic.java"]
@@ -192,7 +196,7 @@ impl<'a> Testbed<'a> {
 
     /// Returns a `java` command with the flags that a client running as `who` needs.
     pub fn java(&self, who: &str, jaas: bool) -> Command {
-        let mut java = Command::new("java");
+        let mut java = hadoop_java();
         java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-Xmx256m"]);
         java.arg(format!("-Dzookeeper.server.principal=zookeeper/localhost@{REALM}"));
         if jaas {

@@ -2,19 +2,18 @@
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::process::Command;
 
 use oxkeeper_core::jute::Writer;
 use oxkeeper_core::proto::{ConnectRequest, FrameBuilder, OpCode, Request};
 
 use super::actor::Actor;
-use super::field::Tools;
+use super::field::{Tools, hadoop_java};
 use crate::need;
 use crate::support::dirs::Dir;
 use crate::support::{Server, Spec, ox};
 
 fn elector(name: &str, parent: &str, server: &Server, tools: &Tools, dir: &Dir) -> Actor {
-    let mut command = Command::new("java");
+    let mut command = hadoop_java();
     command.args([
         "-XX:TieredStopAtLevel=1",
         "-XX:+UseSerialGC",

@@ -28,7 +28,7 @@ install_applications() {
         cp $files/daemon.sh "$RELEASES/conf/log4j.properties" "$root/opt/rehearsal" &&
         cp $files/daemon@.service "$root/etc/systemd/system" && cp -r $files/conf "$root/etc/hadoop" &&
         touch "$root"/etc/hadoop/conf/{hadoop,yarn,kafka}-env.sh &&
-        javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$root/opt/hadoop/*:$root/opt/kafka/*" -d "$root/opt/rehearsal" $files/ClusterClient.java
+        javac -J-XX:TieredStopAtLevel=1 --release 17 -proc:none -cp "$root/opt/hadoop/*:$root/opt/kafka/*" -d "$root/opt/rehearsal" $files/ClusterClient.java
 }
 
 start_applications() {

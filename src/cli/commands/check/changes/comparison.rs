@@ -290,7 +290,7 @@ impl<'a> Port<'a> {
 /// same key, because `secureClientPort` can take over the number of a port that accepted both protocols.
 fn successor<'a>(old: Port<'_>, new: &'a Settings, client: &ConnectedClient) -> Option<Port<'a>> {
     let plain = Some(Port::of(new, false)).filter(|port| port.accepts_tls || !client.uses_tls);
-    let secure = Some(Port::of(new, true)).filter(|_| client.uses_tls);
+    let secure = client.uses_tls.then(|| Port::of(new, true));
     plain.into_iter().chain(secure).find(|port| port.number == old.number)
 }
 

@@ -245,7 +245,7 @@ fn only_client_files_of_the_previous_release_have_a_chroot_and_acls() {
         assert!(!["acl", "/kafka", "\nzookeeper.connect"].iter().any(|part| text.contains(part)), "{text}");
     }
     let released = "zookeeper.connect=zk0:2181/kafka\nzookeeper.set.acl=true\n";
-    let checksum = |text: &str| format!("{:x}", Sha256::digest(text));
+    let checksum = |text: &str| hex::encode(Sha256::digest(text));
     let checksums = site.read("checksums.json").replace(&checksum(&site.read(kafka)), &checksum(released));
     fs::write(site.out.join("checksums.json"), checksums).unwrap();
     fs::write(site.out.join(kafka), released).unwrap();
