@@ -101,8 +101,8 @@ impl JavaClient {
             meter.finish(self.completed()? - before)
         })?;
         let mut latency = Histogram::default();
-        for pair in self.ask("latencies")?.chunks_exact(2) {
-            (0..pair[1]).for_each(|_| latency.record(Duration::from_micros(pair[0])));
+        for &[micros, count] in self.ask("latencies")?.as_chunks::<2>().0 {
+            (0..count).for_each(|_| latency.record(Duration::from_micros(micros)));
         }
         let system_calls = syscalls::per_operation(servers, || self.completed().unwrap_or(0));
         Ok(Outcome { series, latency, system_calls }.into())
