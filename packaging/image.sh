@@ -34,11 +34,22 @@ install -m 755 "$binary" "$root/usr/bin/oxkeeper"
 for script in zkServer.sh zkCli.sh; do ln -s oxkeeper "$root/usr/bin/$script"; done
 libraries_of() { ldd "$@" | grep -o '/[^ :]* (' | cut -d' ' -f1 | sort -u; }
 mapfile -t libraries < <(libraries_of "$binary")
-take "${libraries[@]}"
+libc_dir=$(dirname "$(printf '%s\n' "${libraries[@]}" | grep -m 1 '/libc\.so')")
+# The image has no ld.so.cache, so a library from elsewhere, such as a newer compiler's libgcc_s, must be beside libc.
+take_libraries() {
+    local file
+    for file in "$@"; do
+        case $file in
+            /lib* | /usr/lib*) take "$file" ;;
+            *) install -D -m 644 "$file" "$root/usr${libc_dir#/usr}/${file##*/}" ;;
+        esac
+    done
+}
+take_libraries "${libraries[@]}"
 # Kerberos loads its pre-authentication plugins at run time, and they need libraries of their own.
 libdir=$(dirname "$(printf '%s\n' "${libraries[@]}" | grep -m 1 'libkrb5\.so')")
 for plugin in "$libdir"/krb5/plugins/preauth/*.so; do
-    [ ! -f "$plugin" ] || { mapfile -t needed < <(libraries_of "$plugin"); take "$plugin" "${needed[@]}"; }
+    [ ! -f "$plugin" ] || { mapfile -t needed < <(libraries_of "$plugin"); take "$plugin"; take_libraries "${needed[@]}"; }
 done
 # A binary that uses the system's OpenSSL loads the old ciphers of key stores from a module.
 [[ ${libraries[*]} != *libcrypto* ]] || take "$libdir"/ossl-modules/legacy.so
