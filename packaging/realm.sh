@@ -86,8 +86,9 @@ X1
 make_certificates() {
     local tls=$dir/tls
     mkdir -p "$tls"
+    # Python's default TLS settings refuse an authority without keyUsage.
     openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj "/O=Oxkeeper/CN=private CA of make run" \
-        -keyout "$tls/ca.key" -out "$tls/ca.pem" 2> "$tls/log"
+        -addext keyUsage=critical,keyCertSign,cRLSign -keyout "$tls/ca.key" -out "$tls/ca.pem" 2> "$tls/log"
     openssl req -newkey rsa:2048 -nodes -subj "/O=Oxkeeper/CN=localhost" -keyout "$tls/server.key" \
         -out "$tls/server.csr" 2>> "$tls/log"
     printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n' > "$tls/ext"
