@@ -234,7 +234,9 @@ async fn certificates_and_stores_are_judged_as_by_zookeeper() {
         expect(shape, &|of| all_fail(&of.zookeeper, "") && all_fail(&of.oxkeeper, message)).await;
     }
     for (shape, message) in ONLY_ZOOKEEPER {
-        expect(shape, &|of| all_pass(&of.zookeeper) && !all_pass(&of.oxkeeper)).await;
+        // With TLS 1.2, Java 25 sends no client certificate that is signed with SHA-1.
+        let first = usize::from(*shape == "sha1.pem");
+        expect(shape, &|of| all_pass(&of.zookeeper[first..]) && !all_pass(&of.oxkeeper)).await;
         let report =
             member(&pki, stores(shape), "TLSv1.3", &[]).map_or_else(|error| error, |tls| tls.1.concat());
         assert!(report.contains(message), "{shape}: {report}");
