@@ -194,6 +194,8 @@ fn tools_agree(data: &Path) {
     let ours = output(&mut ox::command(&["dump", "log", log.to_str().unwrap()]));
     let theirs =
         tool("org.apache.zookeeper.server.persistence.TxnLogToolkit", &["-d", log.to_str().unwrap()]);
+    // Java 20 and later put a narrow space before AM and PM.
+    let theirs = theirs.replace('\u{202f}', " ");
     assert_eq!(ours.lines().collect::<Vec<_>>(), theirs.lines().collect::<Vec<_>>());
     let snapshot = newest(data, "snapshot.");
     let ours = output(&mut ox::command(&["dump", "snapshot", "-d", snapshot.to_str().unwrap()]));
