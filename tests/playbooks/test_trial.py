@@ -63,6 +63,12 @@ class Verdicts(TrialLab):
         self.assertIn("zk3: warning: not checked: whether its clients still work", self.said)
         self.assertEqual(self.events(), RESTARTS)
 
+    def test_a_rollback_names_a_member_that_had_no_baseline(self) -> None:
+        self.zk1.write("gives-no-counts")
+        self.harm(self.zk2)
+        self.assertIn("zk1 still has the change", self.refuses("taken back", "apply"))
+        self.assertEqual(self.changed(), ["zk1"])
+
     def test_a_deny_rule_has_no_trial(self) -> None:
         for host in self.hosts.values():
             host.remove("needs-trial")
@@ -112,7 +118,7 @@ class Interruptions(TrialLab):
         self.interrupt("take_back zk3", "apply")
         self.assertEqual(self.changed(), ["zk1", "zk3"])
         self.report(self.zk2)
-        self.refuses(f"{HARM}(?s:.*)taken back", "apply")
+        self.refuses(f"{HARM}(?s:.*)taken back(?s:.*)this run has installed nothing", "apply")
         self.assertEqual((self.changed(), self.on_trial()), ([], []))
 
     def test_a_member_that_loses_its_power_in_the_rollback_is_restarted(self) -> None:

@@ -31,6 +31,10 @@ TAKEN_BACK = (
     "The change has made these clients fail, so it was taken back.\n"
     "Correct the setup directory, which still has the change. To accept the harm, add -e oxkeeper_allow_lockout=true."
 )
+NOT_CARRIED_OUT = (
+    "That was the change of an earlier run, and this run has installed nothing. "
+    "If the setup directory is correct by now, run the playbook again."
+)
 UNFINISHED = (
     "The rollback is not finished. Repair that, and run the playbook again. "
     "To abandon it and keep the change, add -e oxkeeper_allow_lockout=true."
@@ -87,6 +91,8 @@ class Trial:
         # The members that have a baseline.
         self._witnesses: list[str] = []
         self._remaining: list[str] = []
+        # The members that this run has changed, with or without a baseline.
+        self._installed: list[str] = []
         self._verdicts: dict[str, Verdict] = {}
         # Why a changed member has given no verdict.
         self._errors: dict[str, str] = {}
@@ -138,6 +144,7 @@ class Trial:
                 self._ensemble.call("share_counts", host, files=others)
 
     def _after_change(self, host: str) -> None:
+        self._installed.append(host)
         if host in self._remaining:
             self._remaining.remove(host)
             self._changed = [*(other for other in self._changed if other != host), host]
@@ -243,5 +250,10 @@ class Trial:
         kept = attribute_each((reply.host, f"kept {printable(line)}") for reply in replies for line in reply.all("kept"))
         if kept and (unchanged := [host for host in members if host not in self._changed]):
             kept.append(f"Run the corrected change soon, because {', '.join(unchanged)} did not get what was kept.")
-        ending = [*failures, UNFINISHED] if failures else [TAKEN_BACK]
+        kept += [
+            f"{host} still has the change, because it had no baseline. The corrected run will replace it."
+            for host in self._installed
+            if host not in self._witnesses
+        ]
+        ending = [*failures, UNFINISHED] if failures else [TAKEN_BACK, *([] if self._installed else [NOT_CARRIED_OUT])]
         raise Failure("\n".join([harm, *kept, *ending]))

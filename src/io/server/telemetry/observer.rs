@@ -115,6 +115,8 @@ impl Observer {
             Code::NoAuth => return,
             // With `compatibleErrorCodes`, a read beyond a limit on watches gets this code too.
             Code::QuotaExceeded if op.is_ordered() => RefusalKind::Quota,
+            // The answer to a write for which there is no memory or disk space.
+            Code::SystemError if op.is_ordered() => RefusalKind::Quota,
             Code::QuotaExceeded | Code::ThrottledOp => RefusalKind::RateLimit,
             Code::EphemeralOnLocalSession => RefusalKind::Ephemeral,
             _ if matches!(op, OpCode::Ping | OpCode::CreateSession | OpCode::CloseSession) => return,
@@ -371,7 +373,7 @@ impl Observe for Observer {
             Event::MultiFailed { conn, code: Code::NoAuth } => {
                 self.refused_request(conn, RefusalKind::Acl, OpCode::Multi, "");
             }
-            Event::MultiFailed { conn, code: Code::QuotaExceeded } => {
+            Event::MultiFailed { conn, code: Code::QuotaExceeded | Code::SystemError } => {
                 self.refused_request(conn, RefusalKind::Quota, OpCode::Multi, "");
             }
             Event::MultiFailed { .. } => {}

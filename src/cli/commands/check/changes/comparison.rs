@@ -373,6 +373,11 @@ fn stricter_sizes<'a>(old: &'a Settings, new: &'a Settings) -> impl Iterator<Ite
     })
 }
 
+/// Returns whether the limit with this name lets its subtree grow less than before.
+pub(super) fn is_stricter_size(name: &str, old: &Settings, new: &Settings) -> bool {
+    stricter_sizes(old, new).any(|size| size.name == name)
+}
+
 impl SizeLimit<'_> {
     fn judge(&self, scene: &Scene<'_>) -> Option<PlanFinding> {
         let size = scene.subtrees.iter().find(|size| size.root == self.root)?;

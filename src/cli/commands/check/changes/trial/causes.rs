@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::stores::Credentials;
-use crate::commands::check::changes::comparison::Comparison;
+use crate::commands::check::changes::comparison::{Comparison, is_stricter_size};
 use crate::commands::check::changes::credentials::serves_tls;
 use crate::config::Settings;
 use crate::config::report::KeyReport;
@@ -112,7 +112,7 @@ impl SettingsChange {
         let topics: Vec<Topic> =
             topics.iter().copied().filter(|topic| self.may_be_stricter(*topic)).collect();
         let keys = self.keys.iter().filter(|key| topics_of(key).any(|topic| topics.contains(&topic)));
-        let keys = keys.filter(|key| self.limits_size(key)).cloned();
+        let keys = keys.filter(|key| self.may_lower_a_size(key)).cloned();
         keys.chain(topics.iter().flat_map(|topic| self.files_of(*topic))).collect()
     }
 
@@ -123,23 +123,24 @@ impl SettingsChange {
                 is_needed(Comparison::ConnectionsPerAddress) || is_needed(Comparison::Connections)
             }
             Topic::LocalSessions => is_needed(Comparison::LocalSessions),
-            Topic::Sizes => {
-                is_needed(Comparison::Sizes)
-                    || (self.new.tree.enforce_quota && !self.old.tree.enforce_quota)
-                    || self.keys.contains("memory.maxDataMb")
-            }
             _ => true,
         }
     }
 
-    /// Returns false for the key of a limit on rates.
-    fn limits_size(&self, key: &str) -> bool {
-        let Some((name, _)) = key.strip_prefix("limit.").and_then(|rest| rest.rsplit_once('.')) else {
-            return true;
-        };
-        let mut limits = self.new.fair_share.iter();
-        limits
-            .any(|limit| limit.name == name && limit.allowances.znodes.or(limit.allowances.stored).is_some())
+    /// Returns false for a key of [`Topic::Sizes`] that limits only rates, or that allows at least as much as before.
+    fn may_lower_a_size(&self, key: &str) -> bool {
+        if let Some((name, _)) = key.strip_prefix("limit.").and_then(|rest| rest.rsplit_once('.')) {
+            return is_stricter_size(name, &self.old, &self.new);
+        }
+        match key {
+            "enforceQuota" => self.new.tree.enforce_quota,
+            // The default depends on the member's memory, so it may be lower or higher than a given value.
+            "memory.maxDataMb" => {
+                let capacities = self.old.safety.data_capacity.zip(self.new.safety.data_capacity);
+                capacities.is_none_or(|(old, new)| new < old)
+            }
+            _ => true,
+        }
     }
 
     fn files_of(&self, topic: Topic) -> Vec<String> {

@@ -171,6 +171,36 @@ fn sizes_count_and_the_targets_of_denials_and_rates_do_not() {
 }
 
 #[test]
+fn a_raised_size_is_never_blamed() {
+    let rm = || client("sasl:rm", None);
+    let is_harm =
+        |old, new| !harms(old, new, vec![lasting(rm())], refused(rm(), RefusalKind::Quota, AFTER)).is_empty();
+    assert!(is_harm("memory.maxDataMb=200", "memory.maxDataMb=1"));
+    assert!(!is_harm("memory.maxDataMb=100", "memory.maxDataMb=200"));
+    assert!(!is_harm("limit.rm.path=/rm\nlimit.rm.znodes=2", "limit.rm.path=/rm\nlimit.rm.znodes=200"));
+    assert!(!is_harm("enforceQuota=true", "enforceQuota=false"));
+}
+
+#[test]
+fn a_session_has_not_lost_the_identity_of_its_namesake() {
+    let rm = || client("sasl:rm", None);
+    let mut namesake = rm();
+    namesake.identities.push("digest:fence".to_owned());
+    let no_auth = || refused(rm(), RefusalKind::Acl, AFTER);
+    assert!(is_harm("superUser=ann", vec![lasting(namesake.clone())], no_auth()));
+    assert!(!is_harm("superUser=ann", vec![lasting(namesake), lasting(rm())], no_auth()));
+}
+
+#[test]
+fn another_name_of_the_ensemble_can_harm_an_anonymous_client() {
+    let is_harm = |new| {
+        is_harm(new, vec![lasting(client("", None))], refused(client("", None), RefusalKind::Login, AFTER))
+    };
+    assert!(is_harm("ensembleAuthName=prd"));
+    assert!(!is_harm("superUser=ann"));
+}
+
+#[test]
 fn only_a_setting_that_changes_the_handshake_moves_clients() {
     let port = "secureClientPort=2281\nssl.keyStore.location=/none.jks\nssl.clientAuth=none";
     let moves = |line: &str| {

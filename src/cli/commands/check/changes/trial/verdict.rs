@@ -186,7 +186,11 @@ impl<'a> Judge<'a> {
             RefusalKind::Handshake => infer(&[Topic::Tls], &|_| true),
             RefusalKind::Ticket => infer(&[Topic::Tickets], &|earlier| earlier.has_scheme("sasl")),
             RefusalKind::Login => {
-                infer(&[Topic::Tickets, Topic::Identities], &|earlier| earlier.name.is_some())
+                // The scheme `ensemble` is checked like a login, but gives no identity.
+                let checks_ensemble = self.change.keys.contains("ensembleAuthName");
+                infer(&[Topic::Tickets, Topic::Identities], &|earlier| {
+                    checks_ensemble || earlier.name.is_some()
+                })
             }
             RefusalKind::Quota => infer(&[Topic::Sizes], &is_namesake),
             RefusalKind::Ephemeral => self.evaluated(client, &[Topic::LocalSessions], ""),
@@ -249,6 +253,10 @@ impl<'a> Judge<'a> {
     /// With the same identities, the previous settings would have refused the client too.
     fn lost_identity(&self, client: &ClientKey) -> Option<Evidence<'a>> {
         let mut candidates = self.before.candidates(client);
+        // Sessions of one name can differ in their further identities.
+        if client.name.is_some() && candidates.contains(&client) {
+            return None;
+        }
         // Only a certificate can disappear without a failed authentication.
         candidates.retain(|earlier| earlier.name == client.name || earlier.has_scheme("x509"));
         candidates.retain(|earlier| earlier.identities.iter().any(|id| !client.identities.contains(id)));
