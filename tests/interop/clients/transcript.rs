@@ -89,7 +89,9 @@ impl Transcript {
         let mut at = 0;
         while at + 1 < self.lines.len() {
             let mut pairs: Vec<_> = self.lines[at..]
-                .chunks_exact(2)
+                .as_chunks::<2>()
+                .0
+                .iter()
                 .take_while(|p| is_entry(p))
                 .map(<[String]>::to_vec)
                 .collect();
