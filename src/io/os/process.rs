@@ -14,23 +14,30 @@ use crate::types::process::{EnvironmentFacts, ProcessStats};
 
 /// Returns the current resource usage of the process.
 pub(crate) fn figures() -> ProcessStats {
-    let stat = read("/proc/self/stat").and_then(|text| ProcStat::parse(&text));
+    let stat = ProcStat::current();
     let ticks = rustix::param::clock_ticks_per_second().max(1) as f64;
-    let page = rustix::param::page_size() as u64;
     ProcessStats {
         cpu_seconds: stat.map(|s| s.cpu_ticks as f64 / ticks),
         start_time_seconds: stat.map(|s| boot_time() as f64 + s.start_ticks as f64 / ticks),
         open_fds: open_fds(),
         max_fds: getrlimit(Resource::Nofile).current,
         virtual_bytes: stat.map(|s| s.virtual_bytes),
-        resident_bytes: stat.map(|s| s.resident_pages.saturating_mul(page)),
+        resident_bytes: stat.map(ProcStat::resident_bytes),
         threads: stat.map(|s| s.threads),
     }
 }
 
-/// Returns the number of open file descriptors, excluding the one that is used to count them. This lists
-/// `/proc/self/fd`, so the cost grows with that number.
-pub(crate) fn open_fds() -> Option<u64> {
+/// Returns the number of open file descriptors.
+///
+/// Since Linux 6.2, this is the size of `/proc/self/fd`. Older kernels report a size of 0, so the directory has to be
+/// listed, which takes about a millisecond for each thousand descriptors.
+fn open_fds() -> Option<u64> {
+    let size = fs::metadata("/proc/self/fd").ok()?.len();
+    if size > 0 { Some(size) } else { count_listed_fds() }
+}
+
+/// Counts the open file descriptors, excluding the one that is used to list them.
+fn count_listed_fds() -> Option<u64> {
     let entries = fs::read_dir("/proc/self/fd").ok()?.count();
     u64::try_from(entries).ok().map(|n| n.saturating_sub(1))
 }
@@ -46,6 +53,14 @@ struct ProcStat {
 }
 
 impl ProcStat {
+    fn current() -> Option<Self> {
+        Self::parse(&read("/proc/self/stat")?)
+    }
+
+    fn resident_bytes(self) -> u64 {
+        self.resident_pages.saturating_mul(rustix::param::page_size() as u64)
+    }
+
     /// Parses the contents of `/proc/self/stat`. The process name is in parentheses and may itself contain
     /// spaces and parentheses, so fields are counted from the last `)`.
     fn parse(text: &str) -> Option<Self> {
@@ -77,7 +92,7 @@ pub(crate) fn environment() -> EnvironmentFacts {
     let account = read("/etc/passwd").and_then(|text| account(&text, getuid().as_raw()));
     let (user_name, user_home) = account.unzip();
     let limit = super::memory::limit().bytes;
-    let resident = figures().resident_bytes;
+    let resident = ProcStat::current().map(ProcStat::resident_bytes);
     EnvironmentFacts {
         host_name: Some(uname.nodename().to_string_lossy().into_owned()),
         os_version: Some(uname.release().to_string_lossy().into_owned()),
@@ -136,6 +151,15 @@ mod tests {
         assert!(figures.max_fds >= figures.open_fds, "{figures:?}");
         assert!(figures.start_time_seconds.is_some_and(|t| t > 1e9), "{figures:?}");
         assert!(figures.cpu_seconds.is_some(), "{figures:?}");
+    }
+
+    #[test]
+    fn both_ways_of_counting_descriptors_include_open_files() {
+        // Other tests open and close descriptors at the same time, so only a lower bound is certain.
+        let files: Vec<_> = (0..200).map(|_| fs::File::open("/dev/null").expect("a descriptor")).collect();
+        for count in [open_fds(), count_listed_fds()] {
+            assert!(count > Some(files.len() as u64), "{count:?}");
+        }
     }
 
     #[test]
