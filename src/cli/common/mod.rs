@@ -14,3 +14,4 @@ pub(crate) mod owner;
 pub(crate) mod pacer;
 pub mod progress;
 pub(crate) mod txn_text;
+pub(crate) mod window;

@@ -1,6 +1,7 @@
 //! Reaches running servers: connects to them, surveys the members, and walks the tree.
 
 pub(crate) mod connection;
+pub(crate) mod look_ahead;
 pub(crate) mod members;
 pub(crate) mod period;
 pub(crate) mod rescue_socket;

@@ -1,20 +1,19 @@
 //! Walks the tree of a running ensemble depth-first, fetching many znodes concurrently.
 //!
-//! The walk sends only read requests. It keeps in memory the child names of the znodes along the current
-//! path, and one batch of fetched znodes per level.
+//! The walk sends only read requests. [`LookAhead`] chooses the znodes of each batch, and bounds the memory.
 //!
 //! # Invariants
 //!
 //! * A znode that is deleted during the walk is skipped.
 //! * A znode whose ACL denies access is counted, and never skipped silently.
 
+use super::look_ahead::{Fetched, LookAhead};
 use crate::client::{Blocking, Client, ClientError, pipeline};
 use crate::common::error::CommandError;
 use crate::common::limits::WALK_AHEAD;
 use crate::error::Code;
 use crate::types::{Acl, Stat};
 use bytes::Bytes;
-use std::collections::VecDeque;
 
 /// Specifies what to fetch for each znode, in addition to its ACL, stat and children.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,111 +29,92 @@ pub struct FetchedZnode {
     pub data: Option<Bytes>,
     pub acl: Vec<Acl>,
     pub stat: Stat,
-    /// The names of the children, or `None` if the session may read the ACL but may not list the children.
-    children: Option<Vec<String>>,
+    /// False if the session may read the ACL, but may not list the children.
+    is_listed: bool,
 }
 
-/// The children of one znode that the walk has not returned yet.
-struct WalkLevel {
-    parent: String,
-    /// Children that have not been fetched yet, in order of name.
-    names: VecDeque<String>,
-    /// Children that have been fetched. They come before those in `names`.
-    ready: VecDeque<FetchedZnode>,
+impl FetchedZnode {
+    fn heap_bytes(&self) -> usize {
+        let acl = self.acl.iter().map(|entry| size_of::<Acl>() + entry.id.scheme.len() + entry.id.id.len());
+        self.path.len() + self.data.as_ref().map_or(0, Bytes::len) + acl.sum::<usize>()
+    }
 }
 
 /// An in-progress walk over a subtree.
 pub struct Walk<'s> {
     session: &'s Blocking,
     ask: WalkOptions,
-    levels: Vec<WalkLevel>,
-    /// The root of the subtree, until it has been fetched.
-    first: Option<String>,
+    top: String,
+    order: LookAhead<Result<FetchedZnode, ClientError>>,
     /// The number of znodes so far that the session was not allowed to read or list.
     pub forbidden: u64,
+    /// The number of znodes that have been requested, including those that have not been returned yet.
+    pub(crate) requested: usize,
 }
 
 impl<'s> Walk<'s> {
     /// Starts a walk over `top` and its descendants.
     pub fn new(session: &'s Blocking, top: &str, ask: WalkOptions) -> Walk<'s> {
-        Walk { session, ask, levels: Vec::new(), first: Some(top.to_owned()), forbidden: 0 }
+        let order = LookAhead::new(top, WALK_AHEAD);
+        Walk { session, ask, top: top.to_owned(), order, forbidden: 0, requested: 0 }
     }
 
     /// Returns the next znode, or `None` at the end. Parents come before their children, and siblings are in
     /// order of name.
     pub fn step(&mut self) -> Result<Option<FetchedZnode>, CommandError> {
-        if let Some(top) = self.first.take() {
-            let mut found = self.fetch(vec![top.clone()])?;
-            return match found.pop_front() {
-                Some(znode) => Ok(Some(self.enter(znode))),
-                None => Err(CommandError::Refused(format!(
-                    "the znode {top} does not exist, or its ACL denies access; check the path, or \
-                     authenticate as a user who can read it"
-                ))),
-            };
-        }
-        while let Some(level) = self.levels.last_mut() {
-            if let Some(znode) = level.ready.pop_front() {
-                // In a deep chain, the paths of all levels together would need the square of its depth.
-                if level.ready.is_empty() && level.names.is_empty() {
-                    self.levels.pop();
-                }
-                return Ok(Some(self.enter(znode)));
-            }
-            let some: Vec<String> = level
-                .names
-                .drain(..level.names.len().min(WALK_AHEAD))
-                .map(|n| format!("{}/{n}", level.parent))
-                .collect();
-            if some.is_empty() {
-                self.levels.pop();
-                continue;
-            }
-            let ready = self.fetch(some)?;
-            if let Some(level) = self.levels.last_mut() {
-                level.ready = ready;
-            }
-        }
-        Ok(None)
-    }
-
-    /// Schedules the children of a znode to be visited next, and returns the znode.
-    fn enter(&mut self, mut znode: FetchedZnode) -> FetchedZnode {
-        let Some(mut names) = znode.children.take() else {
-            self.forbidden += 1;
-            return znode;
-        };
-        names.sort_unstable();
-        if !names.is_empty() {
-            let parent = if znode.path == "/" { String::new() } else { znode.path.clone() };
-            self.levels.push(WalkLevel { parent, names: names.into(), ready: VecDeque::new() });
-        }
-        znode
-    }
-
-    fn fetch(&mut self, paths: Vec<String>) -> Result<VecDeque<FetchedZnode>, CommandError> {
-        let mut found = VecDeque::with_capacity(paths.len());
-        let ask = self.ask;
-        let answers = pipeline(self.session.client(), paths, |client, path| fetch_znode(client, path, ask));
-        for answer in self.session.wait(answers) {
+        while let Some((path, answer)) = self.next_answer() {
             match answer {
-                Ok(znode) => found.push_back(znode),
+                Ok(znode) => {
+                    self.forbidden += u64::from(!znode.is_listed);
+                    return Ok(Some(znode));
+                }
+                Err(ClientError::Refused { code: Code::NoNode | Code::NoAuth, .. }) if path == self.top => {
+                    return Err(CommandError::Refused(format!(
+                        "the znode {path} does not exist, or its ACL denies access; check the path, or \
+                         authenticate as a user who can read it"
+                    )));
+                }
                 Err(ClientError::Refused { code: Code::NoNode, .. }) => {}
                 Err(ClientError::Refused { code: Code::NoAuth, .. }) => self.forbidden += 1,
                 Err(e) => return Err(e.into()),
             }
         }
-        Ok(found)
+        Ok(None)
+    }
+
+    fn next_answer(&mut self) -> Option<(String, Result<FetchedZnode, ClientError>)> {
+        let client = self.session.client();
+        self.order.step(|paths| {
+            self.requested += paths.len();
+            self.session.wait(pipeline(paths.iter().map(async |path| {
+                match fetch_znode(client, path, self.ask).await {
+                    Ok((znode, children)) => {
+                        Fetched { bytes: znode.heap_bytes(), value: Ok(znode), children }
+                    }
+                    Err(e) => Fetched { bytes: 0, value: Err(e), children: Vec::new() },
+                }
+            })))
+        })
     }
 }
 
-async fn fetch_znode(client: Client, path: String, ask: WalkOptions) -> Result<FetchedZnode, ClientError> {
-    let (acl, stat) = client.get_acl(&path).await?;
-    let (data, stat) = if ask.data { client.get(&path, false).await? } else { (None, stat) };
-    let listed = if stat.num_children > 0 { client.children(&path, false).await } else { Ok(Vec::new()) };
-    let children = match listed {
-        Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
-        listed => Some(listed?),
+/// Returns a znode and the sorted names of its children, in at most two round trips.
+async fn fetch_znode(
+    client: &Client,
+    path: &str,
+    ask: WalkOptions,
+) -> Result<(FetchedZnode, Vec<String>), ClientError> {
+    let get_data = async { if ask.data { Some(client.get(path, false).await) } else { None } };
+    let (acl, data) = tokio::join!(biased; client.get_acl(path), get_data);
+    let (acl, stat) = acl?;
+    let (data, stat) = data.transpose()?.unwrap_or((None, stat));
+    // A reply shares the connection's input buffer, all of which would stay allocated while the znode waits.
+    let data = data.as_deref().map(Bytes::copy_from_slice);
+    let listed = if stat.num_children > 0 { client.children(path, false).await } else { Ok(Vec::new()) };
+    let (mut children, is_listed) = match listed {
+        Err(ClientError::Refused { code: Code::NoAuth, .. }) => (Vec::new(), false),
+        listed => (listed?, true),
     };
-    Ok(FetchedZnode { path, data, acl, stat, children })
+    children.sort_unstable();
+    Ok((FetchedZnode { path: path.to_owned(), data, acl, stat, is_listed }, children))
 }

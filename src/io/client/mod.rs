@@ -3,7 +3,7 @@
 //! A [`Client`] is a handle to one session. A background task owns the connection: it connects to one of the
 //! listed servers, sends pings, and matches replies to requests. When the connection is lost, the task
 //! connects to the next server and restores the session's watches and identities there. To pipeline requests,
-//! poll several of their futures at once. [`Blocking`] wraps the client for callers that have no tokio
+//! pass their futures to [`pipeline()`]. [`Blocking`] wraps the client for callers that have no tokio
 //! runtime.
 //!
 //! TLS and SASL plug in through the [`Connector`] and [`SaslClient`] traits, so the

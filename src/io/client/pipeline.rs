@@ -1,22 +1,26 @@
-//! Sends the same request for many paths without waiting for each reply.
+//! Sends many requests without waiting for each reply.
 
-use super::error::ClientError;
-use super::handle::Client;
+use std::future::poll_fn;
+use std::task::Poll;
 
-/// Runs `request` for all paths concurrently, and returns the results in the order of `paths`.
-pub async fn pipeline<T, F>(
-    client: &Client,
-    paths: Vec<String>,
-    request: impl Fn(Client, String) -> F,
-) -> Vec<Result<T, ClientError>>
-where
-    T: Send + 'static,
-    F: Future<Output = Result<T, ClientError>> + Send + 'static,
-{
-    let asked: Vec<_> = paths.into_iter().map(|path| tokio::spawn(request(client.clone(), path))).collect();
-    let mut answers = Vec::with_capacity(asked.len());
-    for answer in asked {
-        answers.push(answer.await.unwrap_or(Err(ClientError::Closed)));
-    }
-    answers
+/// Runs the futures of [`Client`](super::Client) methods concurrently, and returns their outputs in order.
+///
+/// The futures are polled in order within one task. Their first requests are therefore sent in that order, and
+/// a server executes the requests of a session in the order in which it receives them.
+///
+/// Each wake-up polls all unfinished futures, so this suits dozens of requests, but not thousands.
+pub async fn pipeline<F: Future>(requests: impl IntoIterator<Item = F>) -> Vec<F::Output> {
+    let mut slots: Vec<_> = requests.into_iter().map(|request| (Box::pin(request), None)).collect();
+    poll_fn(|cx| {
+        let mut progress = Poll::Ready(());
+        for (request, output) in slots.iter_mut().filter(|(_, output)| output.is_none()) {
+            match request.as_mut().poll(cx) {
+                Poll::Ready(reply) => *output = Some(reply),
+                Poll::Pending => progress = Poll::Pending,
+            }
+        }
+        progress
+    })
+    .await;
+    slots.into_iter().filter_map(|(_, output)| output).collect()
 }

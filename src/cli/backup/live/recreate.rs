@@ -13,8 +13,9 @@
 use super::event::{Event, EventSink, RecreateCounts};
 use crate::client::{Blocking, Client, ClientError, CreateOptions, MultiOperation};
 use crate::common::error::CommandError;
-use crate::common::limits::{RESTORE_BATCH_BYTES, WALK_AHEAD};
+use crate::common::limits::RESTORE_BATCH_BYTES;
 use crate::common::pacer::Pacer;
+use crate::common::window::in_windows;
 use crate::error::Code;
 use crate::types::path::is_at_or_below;
 use crate::types::{Acl, CreateMode, Owner, Stat};
@@ -171,7 +172,8 @@ impl<'a> Recreator<'a> {
             session,
             events,
             options,
-            pacer: Pacer::new(options.rate),
+            // A dry run writes nothing, so it need not use the small batches of a low rate.
+            pacer: Pacer::new(if options.dry_run { 0 } else { options.rate }),
             batch: Vec::new(),
             batch_bytes: 0,
             is_synced: false,
@@ -254,17 +256,16 @@ impl<'a> Recreator<'a> {
             session.wait(session.client().sync("/"))?;
             self.is_synced = true;
         }
-        if !self.options.dry_run {
-            self.pacer.wait(batch.len());
-        }
+        self.pacer.wait(batch.len());
         let mut actions = Vec::with_capacity(batch.len());
-        for chunk in batch.chunks(WALK_AHEAD) {
-            for (znode, live) in chunk.iter().zip(session.wait(fetch_all(session.client(), chunk))?) {
-                actions.push((znode, Action::of(znode, live, self.options.overwrite)));
-            }
+        for (znode, live) in
+            in_windows(session, batch, async |znode| fetch(session.client(), &znode.path).await)
+        {
+            actions.push((znode, Action::of(znode, live?, self.options.overwrite)));
         }
         if !self.options.dry_run {
-            session.wait(write(session.client(), &actions))?;
+            session.wait(write_data(session.client(), &actions))?;
+            write_acls(session, &actions)?;
         }
         for (znode, action) in &actions {
             self.record(&znode.path, action);
@@ -330,8 +331,8 @@ impl<'a> Recreator<'a> {
 }
 
 /// Returns whether a znode exists, even if it is unreadable.
-pub(crate) fn exists(session: &Blocking, znode: &str) -> Result<bool, ClientError> {
-    match session.wait(session.client().exists(znode, false)) {
+pub(crate) async fn exists(client: &Client, znode: &str) -> Result<bool, ClientError> {
+    match client.exists(znode, false).await {
         Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(true),
         other => other.map(|stat| stat.is_some()),
     }
@@ -356,8 +357,8 @@ pub(crate) fn remedy(code: Code) -> &'static str {
     }
 }
 
-/// Sends one multi, and then the ACL changes, which a multi cannot contain.
-async fn write(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), ClientError> {
+/// Creates znodes and replaces data, in one request.
+async fn write_data(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), ClientError> {
     let operations: Vec<MultiOperation> = actions
         .iter()
         .filter_map(|(znode, action)| match action {
@@ -381,12 +382,19 @@ async fn write(client: &Client, actions: &[(&Znode, Action)]) -> Result<(), Clie
             client.multi(several).await?;
         }
     }
-    for (znode, action) in actions {
-        if let Action::Update { acl: Some(version), .. } = action {
-            client.set_acl(&znode.path, &znode.acl, *version).await?;
-        }
-    }
     Ok(())
+}
+
+/// Replaces the ACLs of existing znodes, which a multi cannot do.
+fn write_acls(session: &Blocking, actions: &[(&Znode, Action)]) -> Result<(), ClientError> {
+    let changes = actions.iter().filter_map(|(znode, action)| match action {
+        Action::Update { acl: Some(version), .. } => Some((znode, *version)),
+        _ => None,
+    });
+    let mut replies = in_windows(session, changes, async |(znode, version)| {
+        session.client().set_acl(&znode.path, &znode.acl, *version).await
+    });
+    replies.try_for_each(|(_, reply)| reply.map(drop))
 }
 
 /// Creates a znode, in two steps if its data fits only into a `setData` request, which carries no ACL.
@@ -410,23 +418,15 @@ async fn create(
     client.set(path, data, 0).await.map(drop)
 }
 
-/// Reads the paths of `znodes` concurrently, and returns the results in the same order.
-async fn fetch_all(client: &Client, znodes: &[Znode]) -> Result<Vec<LiveNode>, ClientError> {
-    let tasks: Vec<_> =
-        znodes.iter().map(|znode| tokio::spawn(fetch(client.clone(), znode.path.clone()))).collect();
-    let mut nodes = Vec::with_capacity(tasks.len());
-    for task in tasks {
-        nodes.push(match task.await.unwrap_or(Err(ClientError::Closed)) {
-            Err(ClientError::Refused { code: Code::NoNode, .. }) => LiveNode::Missing,
-            Err(ClientError::Refused { code: Code::NoAuth, .. }) => LiveNode::Unreadable,
-            other => other?,
-        });
+async fn fetch(client: &Client, path: &str) -> Result<LiveNode, ClientError> {
+    let present = async {
+        let (data, stat) = client.get(path, false).await?;
+        let (acl, _) = client.get_acl(path).await?;
+        Ok(LiveNode::Present { data, acl, stat })
+    };
+    match present.await {
+        Err(ClientError::Refused { code: Code::NoNode, .. }) => Ok(LiveNode::Missing),
+        Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(LiveNode::Unreadable),
+        other => other,
     }
-    Ok(nodes)
-}
-
-async fn fetch(client: Client, path: String) -> Result<LiveNode, ClientError> {
-    let (data, stat) = client.get(&path, false).await?;
-    let (acl, _) = client.get_acl(&path).await?;
-    Ok(LiveNode::Present { data, acl, stat })
 }

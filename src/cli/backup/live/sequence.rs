@@ -7,15 +7,19 @@
 //!
 //! The counter is therefore advanced with multis that create and delete the same child many times. One create
 //! and one delete make a *step*. Because a multi is atomic, no client can read that child, and an interrupted
-//! run does not leave it behind.
+//! run does not leave it behind. Most counters need few steps, so several counters share a multi.
+
+use std::collections::VecDeque;
 
 use super::event::{AdvanceError, Event, EventSink};
 use super::recreate::{RecreateOptions, acl_bytes};
 use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::common::error::CommandError;
-use crate::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE};
+use crate::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
 use crate::common::pacer::Pacer;
 use crate::common::progress::Progress;
+use crate::common::window::in_windows;
+use crate::error::Code;
 use crate::tree::{AclList, NodeView};
 use crate::types::{CreateMode, Owner, Stat};
 use serde::Serialize;
@@ -70,6 +74,30 @@ impl SequenceCounter {
             is_in_use,
         })
     }
+
+    /// Returns the steps that the counter needs after the children have been restored, given the znode's stat.
+    fn missing_steps(&self, stat: Option<Stat>, dry_run: bool) -> u64 {
+        let current = match stat {
+            // A dry run has not created the children, but a real run would have counted each of them.
+            _ if dry_run => stat.map_or(0, |stat| counter_of(&stat)).max(self.restored),
+            Some(stat) => counter_of(&stat),
+            // The znode has been deleted in the meantime, as happens to an empty container. There is nothing
+            // to advance.
+            None => self.wanted,
+        };
+        self.wanted.saturating_sub(current)
+    }
+
+    /// Returns the operations of one step, and their estimated size in a multi.
+    fn step(&self) -> ([MultiOperation; 2], usize) {
+        let path = format!("{}/{FILLER}", self.path.trim_end_matches('/'));
+        // Use the parent's ACL, because the ensemble is known to accept it.
+        let acl = self.acl.to_vec();
+        let bytes = 2 * path.len() + acl_bytes(&acl) + 100;
+        let options = CreateMode::Persistent.into();
+        let create = MultiOperation::Create { path: path.clone(), data: None, acl, options };
+        ([create, MultiOperation::Delete(path, -1)], bytes)
+    }
 }
 
 /// The facts about a znode's children that matter for its counter.
@@ -94,6 +122,14 @@ pub(crate) struct CounterCounts {
     pub too_low: u64,
 }
 
+/// A counter that waits for its steps.
+struct Pending {
+    counter: SequenceCounter,
+    /// All of its steps, which have been subtracted from the limit.
+    reserved: u64,
+    remaining: u64,
+}
+
 /// Advances sequence counters, using at most `steps_left` steps for all of them together.
 pub(crate) struct CounterAdvancer<'a> {
     session: &'a Blocking,
@@ -101,6 +137,9 @@ pub(crate) struct CounterAdvancer<'a> {
     steps_left: u64,
     options: RecreateOptions,
     pacer: Pacer,
+    queue: VecDeque<Pending>,
+    steps_done: u64,
+    counts: CounterCounts,
 }
 
 impl<'a> CounterAdvancer<'a> {
@@ -111,7 +150,16 @@ impl<'a> CounterAdvancer<'a> {
         events: &'a dyn EventSink,
     ) -> CounterAdvancer<'a> {
         let pacer = Pacer::new(options.rate.saturating_mul(RESTORE_STEPS_PER_WRITE));
-        CounterAdvancer { session, events, steps_left: steps, options, pacer }
+        CounterAdvancer {
+            session,
+            events,
+            steps_left: steps,
+            options,
+            pacer,
+            queue: VecDeque::new(),
+            steps_done: 0,
+            counts: CounterCounts::default(),
+        }
     }
 
     /// Advances each counter that is lower than in the backup.
@@ -123,87 +171,127 @@ impl<'a> CounterAdvancer<'a> {
         // The number of steps is limited, so start with the counters that are in use. Among those, take the
         // ones that need the fewest steps first, so that as many as possible are restored.
         counters.sort_by_key(|counter| (!counter.is_in_use, counter.wanted - counter.restored));
-        let mut counts = CounterCounts::default();
-        for counter in &counters {
-            let outcome = match self.current(counter) {
-                Ok(current) if current >= counter.wanted => continue,
-                Ok(current) => self.advance_one(counter, counter.wanted - current, progress)?,
-                Err(e @ ClientError::Refused { .. }) => Err(AdvanceError::Refused(e)),
+        let session = self.session;
+        let stats = in_windows(session, counters, async |counter| {
+            session.client().exists(&counter.path, false).await
+        });
+        for (counter, reply) in stats {
+            match reply.map(|stat| counter.missing_steps(stat, self.options.dry_run)) {
+                Ok(0) => {}
+                Ok(steps) => self.enqueue(counter, steps, progress)?,
+                Err(e @ ClientError::Refused { .. }) => {
+                    // The problems of earlier counters are reported first.
+                    self.flush(progress)?;
+                    self.record(&counter, Err(AdvanceError::Refused(e)));
+                }
                 Err(e) => return Err(e.into()),
-            };
-            let path = &counter.path;
-            let wanted = counter.wanted;
-            match outcome {
-                Ok(()) => {
-                    counts.advanced += 1;
-                    self.events.report(Event::CounterAdvanced { path, wanted });
-                }
-                Err(obstacle) => {
-                    counts.too_low += 1;
-                    self.events.report(Event::CounterTooLow { path, wanted, why: &obstacle });
-                }
             }
         }
-        Ok(counts)
+        self.flush(progress)?;
+        Ok(self.counts)
     }
 
-    /// Returns the value that the counter has in the ensemble after the children have been restored.
-    fn current(&self, counter: &SequenceCounter) -> Result<u64, ClientError> {
-        let stat = self.session.wait(self.session.client().exists(&counter.path, false))?;
-        Ok(match stat {
-            // A dry run has not created the children, but a real run would have counted each of them.
-            _ if self.options.dry_run => stat.map_or(0, |stat| counter_of(&stat)).max(counter.restored),
-            Some(stat) => counter_of(&stat),
-            // The znode has been deleted in the meantime, as happens to an empty container. There is nothing
-            // to advance.
-            None => counter.wanted,
-        })
-    }
-
-    /// Advances one counter by `steps`. The outer error aborts the restore, whereas the inner error affects
-    /// only this znode.
-    fn advance_one(
+    fn enqueue(
         &mut self,
-        counter: &SequenceCounter,
+        counter: SequenceCounter,
         steps: u64,
         progress: &mut Progress,
-    ) -> Result<Result<(), AdvanceError>, CommandError> {
+    ) -> Result<(), CommandError> {
+        // A queued counter that is refused gives its steps back, which may leave enough for this one.
+        if steps > self.steps_left || self.queue.len() >= WALK_AHEAD {
+            self.flush(progress)?;
+        }
         let Some(steps_left) = self.steps_left.checked_sub(steps) else {
-            return Ok(Err(AdvanceError::TooManySteps(steps)));
+            self.record(&counter, Err(AdvanceError::TooManySteps(steps)));
+            return Ok(());
         };
-        let batch = batch(counter, steps.min(self.pacer.batch_len().div_ceil(2) as u64));
-        let mut done = if self.options.dry_run { steps } else { 0 };
-        while done < steps {
-            let count = (steps - done).min(batch.len() as u64 / 2);
-            self.pacer.wait(2 * count as usize);
-            match self.session.wait(self.session.client().multi(&batch[..2 * count as usize])) {
-                Ok(_) => done += count,
-                Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => {
-                    return Ok(Err(AdvanceError::Refused(e)));
+        self.steps_left = steps_left;
+        if self.options.dry_run {
+            self.record(&counter, Ok(()));
+        } else {
+            self.queue.push_back(Pending { counter, reserved: steps, remaining: steps });
+        }
+        Ok(())
+    }
+
+    /// Advances all queued counters. If a shared multi is refused, each of them gets multis of its own, so that one
+    /// counter does not hold up the others.
+    fn flush(&mut self, progress: &mut Progress) -> Result<(), CommandError> {
+        let mut counters_per_multi = self.queue.len();
+        while !self.queue.is_empty() {
+            let (operations, shares) = self.next_multi(counters_per_multi);
+            self.pacer.wait(operations.len());
+            match self.session.wait(self.session.client().multi(&operations)) {
+                Ok(_) => self.record_steps(&shares),
+                Err(ClientError::Multi { .. } | ClientError::Refused { .. }) if shares.len() > 1 => {
+                    counters_per_multi = 1;
                 }
+                Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => self.record_refusal(e),
                 Err(e) => return Err(e.into()),
             }
-            progress.count(done, "sequence numbers");
+            progress.count(self.steps_done, "sequence numbers");
         }
-        self.steps_left = steps_left;
-        Ok(Ok(()))
+        Ok(())
     }
-}
 
-/// Returns the operations for `steps` steps, or for as many steps as fit into one multi if that is fewer.
-fn batch(counter: &SequenceCounter, steps: u64) -> Vec<MultiOperation> {
-    let path = format!("{}/{FILLER}", counter.path.trim_end_matches('/'));
-    // Use the parent's ACL, because the ensemble is known to accept it.
-    let acl = counter.acl.to_vec();
-    let fitting = (RESTORE_BATCH_BYTES / (2 * path.len() + acl_bytes(&acl) + 100)).max(1);
-    let create = MultiOperation::Create {
-        path: path.clone(),
-        data: None,
-        acl,
-        options: CreateMode::Persistent.into(),
-    };
-    let step = [create, MultiOperation::Delete(path, -1)];
-    (0..steps.min(fitting as u64)).flat_map(|_| step.clone()).collect()
+    /// Returns a multi for at most `counters` counters from the front of the queue, and the steps that each has in it.
+    fn next_multi(&self, counters: usize) -> (Vec<MultiOperation>, Vec<u64>) {
+        let mut operations = Vec::new();
+        let mut shares = Vec::new();
+        let mut free_steps = self.pacer.batch_len().div_ceil(2);
+        let mut free_bytes = RESTORE_BATCH_BYTES;
+        for pending in self.queue.iter().take(counters) {
+            let (step, bytes) = pending.counter.step();
+            let fitting = (free_bytes / bytes).min(free_steps).max(usize::from(shares.is_empty()));
+            let steps = pending.remaining.min(fitting as u64) as usize;
+            if steps == 0 {
+                break;
+            }
+            operations.extend(std::iter::repeat_n(step, steps).flatten());
+            shares.push(steps as u64);
+            free_steps -= steps;
+            free_bytes = free_bytes.saturating_sub(steps * bytes);
+        }
+        (operations, shares)
+    }
+
+    fn record_steps(&mut self, shares: &[u64]) {
+        for (pending, steps) in self.queue.iter_mut().zip(shares) {
+            pending.remaining -= steps;
+            self.steps_done += steps;
+        }
+        for pending in std::mem::take(&mut self.queue) {
+            match pending.remaining {
+                0 => self.record(&pending.counter, Ok(())),
+                _ => self.queue.push_back(pending),
+            }
+        }
+    }
+
+    /// Gives up the first counter of the queue.
+    fn record_refusal(&mut self, error: ClientError) {
+        let refused = self.queue.pop_front().expect("the multi was made from the queue");
+        self.steps_left += refused.reserved;
+        // A znode that has been deleted since it was read has no counter to advance.
+        if error.code() != Code::NoNode {
+            self.record(&refused.counter, Err(AdvanceError::Refused(error)));
+        }
+    }
+
+    fn record(&mut self, counter: &SequenceCounter, outcome: Result<(), AdvanceError>) {
+        let path = &counter.path;
+        let wanted = counter.wanted;
+        match outcome {
+            Ok(()) => {
+                self.counts.advanced += 1;
+                self.events.report(Event::CounterAdvanced { path, wanted });
+            }
+            Err(obstacle) => {
+                self.counts.too_low += 1;
+                self.events.report(Event::CounterTooLow { path, wanted, why: &obstacle });
+            }
+        }
+    }
 }
 
 /// Derives the sequence counter, which is the number of creates, from the stat that a client sees.

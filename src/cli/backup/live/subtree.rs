@@ -104,7 +104,7 @@ pub(crate) fn check_parent_exists(session: &Blocking, to: &str) -> Result<(), Co
     let Some((parent, _)) = path::split(to).filter(|(p, _)| !p.is_empty() && *p != "/") else {
         return Ok(());
     };
-    if exists(session, parent)? {
+    if session.wait(exists(session.client(), parent))? {
         return Ok(());
     }
     Err(CommandError::Refused(format!(

@@ -17,11 +17,12 @@ use serde::Serialize;
 
 use super::event::{Event, EventSink, RaiseError};
 use super::recreate::{LowVersion, RecreateOptions};
-use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
+use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::common::error::CommandError;
 use crate::common::limits::{RESTORE_BATCH_BYTES, RESTORE_STEPS_PER_WRITE, WALK_AHEAD};
 use crate::common::pacer::Pacer;
 use crate::common::progress::Progress;
+use crate::common::window::in_windows;
 use crate::error::Code;
 
 /// Bytes of repeated data that count as one more step, so that the limit also bounds the growth of the log.
@@ -135,15 +136,10 @@ impl<'a> VersionRaiser<'a> {
 
     /// Reads the znodes again, because an application may have used them since they were recreated.
     fn fetch(&mut self, znodes: &[LowVersion]) -> Result<VecDeque<Pending>, CommandError> {
-        let paths = znodes.iter().map(|znode| znode.path.clone()).collect();
-        let reads =
-            pipeline(
-                self.session.client(),
-                paths,
-                |client, path| async move { client.get(&path, false).await },
-            );
+        let session = self.session;
+        let reads = in_windows(session, znodes, async |znode| session.client().get(&znode.path, false).await);
         let mut queue = VecDeque::new();
-        for (znode, answer) in znodes.iter().zip(self.session.wait(reads)) {
+        for (znode, answer) in reads {
             match answer {
                 Ok((_, stat)) if stat.version >= znode.wanted => self.counts.raised += 1,
                 Ok((data, stat)) => {

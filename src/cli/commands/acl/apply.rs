@@ -13,6 +13,7 @@ use crate::acl::text::is_masked;
 use crate::client::{Blocking, ClientError};
 use crate::common::error::{CommandError, sanitize};
 use crate::common::limits::WALK_AHEAD;
+use crate::common::window::in_windows;
 use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
 use crate::types::Acl;
@@ -76,9 +77,10 @@ pub(crate) fn run(args: &ApplyArgs, property: &[String]) -> Result<bool, Command
     }
     session.close();
     let would = if args.dry_run { "would be " } else { "" };
-    let ApplyCounts { set, unchanged: same, skipped: left } = done;
-    println!("ACLs on {server}: {would}set {set}, already correct {same}, skipped {left}");
-    if let Some(undo) = args.undo.as_ref().filter(|_| set > 0 && !args.dry_run) {
+    let ApplyCounts { set, unchanged: same, skipped: left, unconfirmed } = done;
+    let doubt = if unconfirmed > 0 { format!(", possibly set {unconfirmed}") } else { String::new() };
+    println!("ACLs on {server}: {would}set {set}, already correct {same}, skipped {left}{doubt}");
+    if let Some(undo) = args.undo.as_ref().filter(|_| set + unconfirmed > 0 && !args.dry_run) {
         println!(
             "to undo these changes, run with the same connection options: oxkeeper acl apply {} --undo \
              <another file>",
@@ -94,6 +96,8 @@ struct ApplyCounts {
     set: u64,
     unchanged: u64,
     skipped: u64,
+    /// Changes that got no reply, and may have taken effect.
+    unconfirmed: u64,
 }
 
 /// Applies one batch of changes: reads the current ACLs, saves them in the undo file, and then sets the new
@@ -107,8 +111,9 @@ fn apply_batch(
     done: &mut ApplyCounts,
 ) -> Result<(), CommandError> {
     let mut todo: Vec<(&AclChange, Vec<Acl>, i32)> = Vec::with_capacity(changes.len());
-    for change in changes {
-        match session.wait(session.client().get_acl(&change.path)) {
+    let client = session.client();
+    for (change, reply) in in_windows(session, changes, async |change| client.get_acl(&change.path).await) {
+        match reply {
             Ok((now, _)) if now == change.acl => done.unchanged += 1,
             Ok((now, stat)) => match skip_reason(change, &now) {
                 None => todo.push((change, now, stat.aversion)),
@@ -133,16 +138,32 @@ fn apply_batch(
         return Ok(());
     };
     undo.save(&todo)?;
-    for (change, _, version) in todo {
-        // Passing the version that was read makes the request fail if another client has changed the ACL
-        // since then. That client's ACL would otherwise be lost, because it is not in the undo file.
-        match session.wait(session.client().set_acl(&change.path, &change.acl, version)) {
+    set_acls(session, &todo, done)
+}
+
+/// Sets the new ACLs of one batch. They are sent together, so every reply is counted, even after an error.
+fn set_acls(
+    session: &Blocking,
+    todo: &[(&AclChange, Vec<Acl>, i32)],
+    done: &mut ApplyCounts,
+) -> Result<(), CommandError> {
+    // Passing the version that was read makes the request fail if another client has changed the ACL
+    // since then. That client's ACL would otherwise be lost, because it is not in the undo file.
+    let replies = in_windows(session, todo, async |(change, _, version)| {
+        session.client().set_acl(&change.path, &change.acl, *version).await
+    });
+    let mut result = Ok(());
+    for ((change, ..), reply) in replies {
+        match reply {
             Ok(_) => done.set += 1,
             Err(ClientError::Refused { code, .. }) => skip(change, &refusal_reason(code), done),
-            Err(e) => return Err(e.into()),
+            Err(e) => {
+                done.unconfirmed += 1;
+                result = result.and(Err(e.into()));
+            }
         }
     }
-    Ok(())
+    result
 }
 
 /// Returns the reason for skipping a change, given the znode's current ACL, or `None` if the change can be

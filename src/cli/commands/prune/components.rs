@@ -5,7 +5,8 @@
 //!
 //! A wrong match only makes the operator name the children to delete, so the patterns are generous.
 
-use crate::client::{Blocking, ClientError};
+use crate::client::{Blocking, Client, ClientError};
+use crate::common::window::in_windows;
 use crate::error::Code;
 use crate::types::path::{self, is_at_or_below};
 
@@ -60,8 +61,8 @@ const KAFKA_TOP_LEVEL: [&str; 12] = [
 ];
 
 /// A policy refuses the request whether or not the znode exists, so a refusal says nothing.
-fn has_marker(session: &Blocking, marker: &str) -> Result<bool, ClientError> {
-    match session.wait(session.client().exists(marker, false)) {
+async fn has_marker(client: &Client, marker: &str) -> Result<bool, ClientError> {
+    match client.exists(marker, false).await {
         Err(ClientError::Refused { code: Code::NoAuth, .. }) => Ok(false),
         answer => answer.map(|stat| stat.is_some()),
     }
@@ -78,16 +79,19 @@ impl Components {
     /// Looks for markers in `parent` and its ancestors. The markers further down are among [`FRAGMENTS`].
     pub(super) fn find(session: &Blocking, chroot: &str, parent: &str) -> Result<Components, ClientError> {
         let mut roots = Vec::new();
-        for directory in std::iter::successors(Some(parent), |&child| Some(path::split(child)?.0)) {
-            for marker in ROOT_MARKERS {
-                if !has_marker(session, &format!("{}/{marker}", directory.trim_end_matches('/')))? {
-                    continue;
-                }
-                if directory == "/" && chroot.is_empty() {
-                    roots.extend(KAFKA_TOP_LEVEL.map(|name| format!("/{name}")));
-                } else {
-                    roots.push(directory.to_owned());
-                }
+        let directories = std::iter::successors(Some(parent), |&child| Some(path::split(child)?.0));
+        let candidates = directories.flat_map(|directory| ROOT_MARKERS.map(|marker| (directory, marker)));
+        let answers = in_windows(session, candidates, async |(directory, marker)| {
+            has_marker(session.client(), &format!("{}/{marker}", directory.trim_end_matches('/'))).await
+        });
+        for ((directory, _), is_marked) in answers {
+            if !is_marked? {
+                continue;
+            }
+            if directory == "/" && chroot.is_empty() {
+                roots.extend(KAFKA_TOP_LEVEL.map(|name| format!("/{name}")));
+            } else {
+                roots.push(directory.to_owned());
             }
         }
         Ok(Components { chroot: chroot.to_owned(), roots })

@@ -15,13 +15,14 @@ use super::plan::{KeepReason, KeptByReason, Plan, PlannedZnode};
 use super::restore::Restoration;
 use super::undo::{Record, SavedZnode, UndoWriter};
 use crate::acl::text::is_masked;
-use crate::client::{Blocking, ClientError, MultiOperation, pipeline};
+use crate::client::{Blocking, ClientError, MultiOperation};
 use crate::common::error::{CommandError, sanitize};
 use crate::common::limits::{PRUNE_BATCH, WALK_AHEAD};
 use crate::common::pacer::Pacer;
 use crate::common::progress::Progress;
+use crate::common::window::in_windows;
 use crate::error::Code;
-use crate::types::path;
+use crate::types::{Stat, path};
 
 /// Bytes of undo records that share one sync, so that `prune` rarely competes with a server for the disk.
 const PRUNE_SYNC_BYTES: u64 = 256 << 10;
@@ -44,7 +45,6 @@ pub(super) struct Deletion<'a> {
     pub session: &'a Blocking,
     pub undo: UndoWriter,
     pub restoration: Restoration<'a>,
-    pub reads: Pacer,
     pub writes: Pacer,
     /// Maximum estimated size of a multi.
     pub multi_bytes: usize,
@@ -53,8 +53,9 @@ pub(super) struct Deletion<'a> {
 }
 
 impl Deletion<'_> {
-    pub(super) fn run(&mut self, parent: &str, plan: &Plan) -> Result<(), CommandError> {
+    pub(super) fn run(&mut self, parent: &str, plan: &Plan, reads: Pacer) -> Result<(), CommandError> {
         self.save_ancestors(parent)?;
+        let mut contents = read_contents(self.session, plan, reads);
         let mut progress = Progress::on_terminal();
         let mut planned = plan.subtrees().peekable();
         let mut denials = 0;
@@ -63,7 +64,7 @@ impl Deletion<'_> {
             let mut batches = Vec::new();
             while planned.peek().is_some() && self.undo.offset() - start < PRUNE_SYNC_BYTES {
                 let mut batch = self.next_batch(&mut planned);
-                self.save(&mut batch)?;
+                self.save(&mut batch, &mut contents)?;
                 batches.push(batch);
             }
             self.undo.sync()?;
@@ -93,7 +94,7 @@ impl Deletion<'_> {
         let ancestors =
             std::iter::successors(Some(parent), |&child| path::split(child).map(|(above, _)| above));
         for ancestor in ancestors.take_while(|ancestor| ancestor.len() > 1) {
-            match self.session.wait(SavedZnode::fetch(self.session.client().clone(), ancestor.to_owned())) {
+            match self.session.wait(SavedZnode::fetch(self.session.client(), ancestor)) {
                 Ok((znode, _)) if znode.acl().iter().any(|acl| is_masked(&acl.id.scheme, &acl.id.id)) => {}
                 Ok((znode, _)) => self.undo.append(&Record::Ancestor(znode))?,
                 Err(ClientError::Refused { code: Code::NoAuth, .. }) => {}
@@ -127,13 +128,15 @@ impl Deletion<'_> {
         batch
     }
 
-    fn save(&mut self, batch: &mut [Subtree<'_>]) -> Result<(), CommandError> {
-        for chunk in remaining(batch).chunks(WALK_AHEAD) {
-            self.reads.wait(chunk.len());
-            let answers = self.session.wait(pipeline(self.session.client(), paths(chunk), SavedZnode::fetch));
-            for (&(index, planned), answer) in chunk.iter().zip(answers) {
-                let subtree = &mut batch[index];
-                match answer {
+    /// Takes the contents of a batch from the front of `contents`, and appends them to the undo file.
+    fn save(
+        &mut self,
+        batch: &mut [Subtree<'_>],
+        contents: &mut impl Iterator<Item = Result<(SavedZnode, Stat), ClientError>>,
+    ) -> Result<(), CommandError> {
+        for subtree in batch {
+            for planned in subtree.znodes {
+                match contents.next().expect("every planned znode is read") {
                     Ok((znode, stat)) if stat.mzxid == planned.mzxid && stat.aversion == planned.aversion => {
                         if subtree.records.is_empty() {
                             subtree.records.start = self.undo.offset();
@@ -213,25 +216,22 @@ impl Deletion<'_> {
     /// Returns the subtrees of those znodes that differ from the plan.
     fn changed(&self, znodes: &[BatchZnode<'_>], compare_children: bool) -> Result<Vec<usize>, CommandError> {
         let client = self.session.client();
-        // The member may lag behind the leader.
-        self.session.wait(client.sync("/"))?;
+        let replies =
+            in_windows(self.session, znodes.iter().enumerate(), async |&(position, (_, planned))| {
+                // The member may lag behind the leader. It answers the reads only after the sync that precedes them.
+                let sync = async { if position == 0 { client.sync("/").await.map(drop) } else { Ok(()) } };
+                tokio::join!(biased; sync, client.exists(&planned.path, false))
+            });
         let mut changed = Vec::new();
-        for chunk in znodes.chunks(WALK_AHEAD) {
-            let stats =
-                pipeline(
-                    client,
-                    paths(chunk),
-                    |client, path| async move { client.exists(&path, false).await },
-                );
-            for (&(index, planned), answer) in chunk.iter().zip(self.session.wait(stats)) {
-                let is_same = answer.or_else(|e| obstacle_of(e).map(|_| None))?.is_some_and(|stat| {
-                    stat.mzxid == planned.mzxid
-                        && stat.aversion == planned.aversion
-                        && (!compare_children || stat.pzxid == planned.pzxid)
-                });
-                if !is_same {
-                    changed.push(index);
-                }
+        for ((_, &(index, planned)), (synced, answer)) in replies {
+            synced?;
+            let is_same = answer.or_else(|e| obstacle_of(e).map(|_| None))?.is_some_and(|stat| {
+                stat.mzxid == planned.mzxid
+                    && stat.aversion == planned.aversion
+                    && (!compare_children || stat.pzxid == planned.pzxid)
+            });
+            if !is_same {
+                changed.push(index);
             }
         }
         Ok(changed)
@@ -270,8 +270,20 @@ fn remaining<'p>(batch: &[Subtree<'p>]) -> Vec<BatchZnode<'p>> {
     subtrees.flat_map(|(index, subtree)| subtree.znodes.iter().map(move |znode| (index, znode))).collect()
 }
 
-fn paths(znodes: &[BatchZnode<'_>]) -> Vec<String> {
-    znodes.iter().map(|(_, znode)| znode.path.to_string()).collect()
+/// Reads the znodes of a plan in order. A window spans several batches, because a batch can be small.
+fn read_contents<'a>(
+    session: &'a Blocking,
+    plan: &'a Plan,
+    mut pacer: Pacer,
+) -> impl Iterator<Item = Result<(SavedZnode, Stat), ClientError>> + use<'a> {
+    let paced = plan.subtrees().flatten().enumerate().map(move |(position, planned)| {
+        if position.is_multiple_of(WALK_AHEAD) {
+            pacer.wait(WALK_AHEAD);
+        }
+        planned
+    });
+    in_windows(session, paced, async move |planned| SavedZnode::fetch(session.client(), &planned.path).await)
+        .map(|(_, contents)| contents)
 }
 
 /// Estimates the size of a multi that deletes `znodes`, with room for the headers and a chroot.

@@ -9,10 +9,11 @@ use std::io::{self, BufWriter, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::client::{Blocking, ClientError, pipeline};
+use crate::client::{Blocking, ClientError};
 use crate::common::error::{CommandError, sanitize};
-use crate::common::limits::{PRUNE_EXAMPLES, WALK_AHEAD};
+use crate::common::limits::PRUNE_EXAMPLES;
 use crate::common::list_file::read_list;
+use crate::common::window::in_windows;
 use crate::error::Code;
 use crate::types::path;
 
@@ -55,20 +56,13 @@ impl ChildList {
         let mut sorted: Vec<&String> = self.paths.iter().collect();
         sorted.sort_unstable();
         let mut missing = Vec::new();
-        for chunk in sorted.chunks(WALK_AHEAD) {
-            let paths = chunk.iter().map(|&child| child.clone()).collect();
-            let stats =
-                pipeline(
-                    session.client(),
-                    paths,
-                    |client, path| async move { client.exists(&path, false).await },
-                );
-            for (child, answer) in chunk.iter().zip(session.wait(stats)) {
-                match answer {
-                    Ok(None) => missing.push(child),
-                    Ok(Some(_)) | Err(ClientError::Refused { code: Code::NoAuth, .. }) => {}
-                    Err(e) => return Err(e),
-                }
+        for (child, answer) in
+            in_windows(session, &sorted, async |child| session.client().exists(child, false).await)
+        {
+            match answer {
+                Ok(None) => missing.push(child),
+                Ok(Some(_)) | Err(ClientError::Refused { code: Code::NoAuth, .. }) => {}
+                Err(e) => return Err(e),
             }
         }
         let examples: Vec<String> =

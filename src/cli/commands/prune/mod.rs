@@ -188,13 +188,12 @@ fn prune(
         session,
         undo,
         restoration: restoration(args, session),
-        reads,
         writes: Pacer::new(args.rate),
         multi_bytes,
         kept: KeptByReason::new(),
         deleted: 0,
     };
-    let result = deletion.run(&args.path, &plan);
+    let result = deletion.run(&args.path, &plan, reads);
     // A scheduled cleanup must not look successful while a component's znodes pile up.
     let is_confirmed = !kept.contains_key(&KeepReason::Unconfirmed);
     let is_complete = is_complete && is_confirmed && result.is_ok() && deletion.kept.is_empty();
@@ -239,7 +238,7 @@ fn partly_deleted(
         let is_original = stat.is_some_and(|stat| stat.czxid <= earlier.begun[root]);
         if is_original
             && !plan.subtrees().any(|znodes| path::is_at_or_below(root, &znodes[0].path))
-            && !exists(session, first)?
+            && !session.wait(exists(session.client(), first))?
         {
             eprintln!(
                 "warning: an interrupted run left {0} partly deleted, and this run keeps the rest; run oxkeeper \

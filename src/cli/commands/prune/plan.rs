@@ -108,6 +108,7 @@ impl Plan {
             plan.extend_horizon(&top.stat, criteria);
         }
         let mut seen = 0u64;
+        let mut paced = 0;
         let mut next = walk.step()?;
         while let Some(root) = next.as_ref().map(|znode| znode.path.clone()) {
             let start = plan.znodes.len();
@@ -122,8 +123,9 @@ impl Plan {
                 plan.push(znode);
                 seen += 1;
                 progress.count(seen, "znodes examined");
-                if seen.is_multiple_of(WALK_AHEAD as u64) {
-                    pacer.wait(WALK_AHEAD);
+                if walk.requested - paced >= WALK_AHEAD {
+                    pacer.wait(walk.requested - paced);
+                    paced = walk.requested;
                 }
                 next = walk.step()?;
             }

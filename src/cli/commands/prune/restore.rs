@@ -138,7 +138,7 @@ impl Restoration<'_> {
             if !self.options.dry_run {
                 counters.extend(saved.counter());
             }
-            if !entry.is_ancestor || !exists(self.session, &entry.path)? {
+            if !entry.is_ancestor || !self.session.wait(exists(self.session.client(), &entry.path))? {
                 let options = CreateMode::Persistent.into();
                 let version = saved.version.unwrap_or(0);
                 unversioned += u64::from(saved.version.is_none());

@@ -58,9 +58,11 @@ pub(super) struct SavedZnode {
 
 impl SavedZnode {
     /// Reads a znode. The stat comes from the last request, so it reveals a change between the two.
-    pub(super) async fn fetch(client: Client, path: String) -> Result<(SavedZnode, Stat), ClientError> {
-        let (data, _) = client.get(&path, false).await?;
-        let (acl, stat) = client.get_acl(&path).await?;
+    pub(super) async fn fetch(client: &Client, path: &str) -> Result<(SavedZnode, Stat), ClientError> {
+        let (data, acl) = tokio::join!(biased; client.get(path, false), client.get_acl(path));
+        let (data, _) = data?;
+        let (acl, stat) = acl?;
+        let path = path.to_owned();
         let data = data.map(|data| STANDARD.encode(data));
         let acl = acl.into_iter().map(|entry| (entry.id.scheme, entry.id.id, entry.perms)).collect();
         Ok((SavedZnode { path, data, acl, counter: counter_of(&stat), version: Some(stat.version) }, stat))

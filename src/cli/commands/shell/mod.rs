@@ -17,6 +17,7 @@ mod options;
 mod quota;
 mod reads;
 mod session;
+mod set_acls;
 pub(crate) mod startup;
 mod table;
 mod walk;

@@ -2,9 +2,13 @@
 
 use super::Shell;
 use super::answer::ShellError;
-use crate::client::pipeline;
+use crate::client::{Client, ClientError, pipeline};
 use crate::common::limits::WALK_AHEAD;
+use crate::ensemble::look_ahead::{Fetched, LookAhead};
 use crate::error::Code;
+
+/// The names of a znode's children, in the order of [`sort`].
+pub(super) type Listing = Result<Vec<String>, ClientError>;
 
 /// Visits `root` and all its descendants in the order of `ZKUtil.visitSubTreeDFS`: first all children of a
 /// znode, then the descendants of each child in turn.
@@ -20,21 +24,36 @@ pub(crate) fn depth_first(
     // This read fails if the root does not exist, and sets a data watch on it if `watch` is true.
     sh.run(root, zk.get(root, watch))?;
     visit(sh, root)?;
-    let mut stack = vec![root.to_owned()];
-    while let Some(path) = stack.pop() {
-        let mut names = match sh.run(&path, zk.children2(&path, watch)) {
-            Ok((names, _)) => names,
-            Err(f) if f.code == Some(Code::NoNode) => continue,
-            Err(f) => return Err(f),
+    // After an error, a watch must not remain on a znode that the traversal has not reached.
+    let mut walk = LookAhead::new(root, if watch { 1 } else { WALK_AHEAD });
+    while let Some((path, listing)) = walk.step(|paths| list_all(sh, paths, watch)) {
+        let names = match listing {
+            Ok(names) => names,
+            Err(e) if e.code() == Code::NoNode => continue,
+            Err(e) => return Err(ShellError::from_client_error(&e, &path)),
         };
-        sort(&mut names);
-        let children: Vec<String> = names.iter().map(|name| child(&path, name)).collect();
-        for path in &children {
-            visit(sh, path)?;
+        for name in &names {
+            visit(sh, &child(&path, name))?;
         }
-        stack.extend(children.into_iter().rev());
     }
     Ok(())
+}
+
+pub(super) async fn list(zk: &Client, path: &str, watch: bool) -> Listing {
+    let (mut names, _) = zk.children2(path, watch).await?;
+    sort(&mut names);
+    Ok(names)
+}
+
+/// Lists a batch of a [`LookAhead`] in one round trip.
+pub(super) fn list_all(sh: &Shell, paths: &[String], watch: bool) -> Vec<Fetched<Listing>> {
+    let zk = sh.zk();
+    sh.wait(pipeline(paths.iter().map(async |path| {
+        let value = list(&zk, path, watch).await;
+        let children = value.clone().unwrap_or_default();
+        let bytes = children.iter().map(|name| size_of::<String>() + name.len()).sum();
+        Fetched { value, bytes, children }
+    })))
 }
 
 /// Returns the paths of `root` and all its descendants, with parents before their children.
@@ -45,8 +64,7 @@ pub(crate) fn breadth_first(sh: &Shell, root: &str) -> Result<Vec<String>, Shell
     while at < tree.len() {
         let parents = tree[at..tree.len().min(at + WALK_AHEAD)].to_vec();
         at += parents.len();
-        let lists = sh
-            .wait(pipeline(&zk, parents.clone(), |zk, path| async move { zk.children(&path, false).await }));
+        let lists = sh.wait(pipeline(parents.iter().map(|path| zk.children(path, false))));
         for (path, names) in parents.iter().zip(lists) {
             let names = names.map_err(|e| ShellError::from_client_error(&e, path))?;
             tree.extend(names.iter().map(|name| child(path, name)));

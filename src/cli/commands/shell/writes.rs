@@ -176,13 +176,7 @@ pub(crate) fn set_acl(sh: &mut Shell, p: &ParsedCommand) -> Result<(), ShellErro
     let version = version(p)?;
     let zk = sh.zk();
     if p.has("R") {
-        return super::walk::depth_first(sh, path, false, |sh, path| {
-            // A failure on one znode is reported, but does not stop the traversal.
-            if let Err(e) = sh.wait(zk.set_acl(path, &acl, version)) {
-                sh.print_failure(ShellOutput::Line("failed", super::messages::keeper_error(e.code(), path)));
-            }
-            Ok(())
-        });
+        return super::set_acls::run(sh, path, &acl, version);
     }
     if let Some(problem) = super::messages::path_error(path) {
         return Err(ShellError::usage(problem));

@@ -23,6 +23,7 @@ use crate::common::limits::{
 };
 use crate::common::output::{self, counted};
 use crate::common::progress::Progress;
+use crate::common::window::in_windows;
 use crate::ensemble::connection::{ConnectionArgs, HEADING};
 use crate::error::Code;
 use crate::host::directories::DataArgs;
@@ -278,8 +279,11 @@ fn unseen_deletes(
     deleted: &DeletedNodes,
     log_end: Zxid,
 ) -> Result<Option<String>, CommandError> {
-    for (parent, children) in &deleted.survivors {
-        let stat = match session.wait(session.client().exists(parent, false)) {
+    let stats = in_windows(session, &deleted.survivors, async |(parent, _)| {
+        session.client().exists(parent, false).await
+    });
+    for ((parent, children), reply) in stats {
+        let stat = match reply {
             Err(ClientError::Refused { code: Code::NoAuth, .. }) => None,
             other => other?,
         };
@@ -310,13 +314,18 @@ fn restore(
     let unit = format!("of {} znodes", deleted.nodes.len());
     session.wait(session.client().sync("/"))?;
     report.warnings.extend(unseen_deletes(session, &deleted, log_end)?);
-    for (done, (znode, saved)) in (1..).zip(deleted.nodes) {
+    // An empty container can disappear at any time, so an ancestor is checked only shortly before its turn.
+    let nodes = in_windows(session, deleted.nodes, async |(znode, saved)| match saved.role {
+        Role::Ancestor => exists(session.client(), znode).await,
+        Role::Deleted => Ok(false),
+    });
+    for (done, ((znode, saved), has_survived)) in (1..).zip(nodes) {
         progress.count(done, &unit);
         if znode != "/" && path::is_at_or_below(&znode, &args.path) {
             counters.extend(saved.counter(&znode));
         }
         if saved.role == Role::Ancestor {
-            if exists(session, &znode)? {
+            if has_survived? {
                 continue;
             }
             if znode == args.path && saved.options.mode == CreateMode::Persistent {
