@@ -5,6 +5,7 @@ mod exits;
 mod history;
 mod prune;
 mod report;
+mod round_trips;
 mod top;
 mod undelete;
 mod views;
