@@ -58,8 +58,8 @@ pub fn classpath(kind: Kind) -> Result<String, Missing> {
 pub fn java(kind: Kind) -> Result<Command, Missing> {
     let mut command = Command::new("java");
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-Xmx128m"]);
-    // Otherwise Java warns on standard error when JLine loads its native library.
-    command.arg("--enable-native-access=ALL-UNNAMED");
+    // Otherwise Java warns on standard error when JLine loads its native library, and when Netty uses Unsafe.
+    command.args(["--enable-native-access=ALL-UNNAMED", "-Dsun.misc.unsafe.memory.access=allow"]);
     command.args(["-Dfile.encoding=UTF-8", "-cp", &classpath(kind)?]);
     Ok(command)
 }
