@@ -88,13 +88,8 @@ impl Transcript {
         let is_entry = |pair: &[String]| pair[0].starts_with('\'') && pair[1].starts_with(": ");
         let mut at = 0;
         while at + 1 < self.lines.len() {
-            let mut pairs: Vec<_> = self.lines[at..]
-                .as_chunks::<2>()
-                .0
-                .iter()
-                .take_while(|p| is_entry(p))
-                .map(<[String]>::to_vec)
-                .collect();
+            let mut pairs: Vec<_> =
+                self.lines[at..].as_chunks::<2>().0.iter().take_while(|p| is_entry(*p)).cloned().collect();
             pairs.sort();
             for (n, line) in pairs.iter().flatten().enumerate() {
                 self.lines[at + n].clone_from(line);
