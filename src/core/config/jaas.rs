@@ -38,6 +38,9 @@ pub struct Jaas {
     pub bare_slashes: BTreeSet<usize>,
     /// The line of a `/*` that only the end of the file closes.
     pub unclosed_comment: Option<usize>,
+    /// The first line on which a value ends elsewhere than its author probably meant: at `//` or `/*` in the middle of
+    /// a word, or at the end of the line for lack of a closing quote.
+    pub cut_value: Option<usize>,
 }
 
 /// One section, such as `Server`, `Client`, `QuorumServer` or `QuorumLearner`.
@@ -130,7 +133,12 @@ impl Jaas {
         let comment = self.unclosed_comment.map(|line| {
             (line, "this comment has no end, so the rest of the file is ignored", "end the comment with */")
         });
-        slash.into_iter().chain(comment)
+        let cut = self.cut_value.map(|line| {
+            let what =
+                "a value ends at a comment or at the end of this line, and may differ from what was meant";
+            (line, what, "put the whole value in double quotes")
+        });
+        slash.into_iter().chain(comment).chain(cut)
     }
 
     pub fn section(&self, name: &str) -> Option<&JaasSection> {
@@ -255,6 +263,7 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         budget: CONFIG_MAX_BYTES,
         bare_slashes: BTreeSet::new(),
         unclosed_comment: None,
+        cut_value: None,
         property,
     };
     let mut jaas = Jaas::default();
@@ -278,7 +287,8 @@ pub fn parse_jaas(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
         }
         jaas.sections.push(section);
     }
-    Ok(Jaas { bare_slashes: reader.bare_slashes, unclosed_comment: reader.unclosed_comment, ..jaas })
+    let JaasParser { bare_slashes, unclosed_comment, cut_value, .. } = reader;
+    Ok(Jaas { bare_slashes, unclosed_comment, cut_value, ..jaas })
 }
 
 /// What the next word would be.
@@ -306,6 +316,7 @@ struct JaasParser<'a> {
     budget: usize,
     bare_slashes: BTreeSet<usize>,
     unclosed_comment: Option<usize>,
+    cut_value: Option<usize>,
     property: &'a dyn Fn(&str) -> Option<String>,
 }
 
@@ -414,6 +425,9 @@ impl JaasParser<'_> {
                 (self.expand(word)?, word.len())
             }
         };
+        if position == Position::Value && is_cut(self.rest.split_at(length)) {
+            self.cut_value.get_or_insert(self.line);
+        }
         self.advance(length);
         Ok(Some(JaasToken::Word(word)))
     }
@@ -456,6 +470,17 @@ impl JaasParser<'_> {
 
 fn is_blank(c: char) -> bool {
     c <= ' ' || c.is_whitespace()
+}
+
+/// Returns whether a value, as it is written, lacks its closing quote, or runs into a comment without any white space.
+fn is_cut((written, rest): (&str, &str)) -> bool {
+    match written.strip_prefix(['"', '\'']) {
+        Some(quoted) => !quoted.ends_with(&written[..1]),
+        None => rest
+            .strip_prefix("//")
+            .or(rest.strip_prefix("/*"))
+            .is_some_and(|comment| !comment.starts_with(is_blank)),
+    }
 }
 
 /// Returns the word without quotes at the start of `text`.

@@ -111,6 +111,24 @@ fn a_value_that_java_would_refuse_needs_no_quotes() {
 }
 
 #[test]
+fn a_value_that_java_cuts_short_gets_a_warning() {
+    for (written, value, is_cut) in [
+        ("ab//cd", "ab", true),
+        ("ab/*cd*/", "ab", true),
+        ("\"ab;", "ab;", true),
+        ("\"", "", true),
+        ("ab// why", "ab", false),
+        ("ab //cd", "ab", false),
+        ("\"ab//cd\"", "ab//cd", false),
+        ("\"\"", "", false),
+    ] {
+        let jaas = read(&format!("S {{\nm.M required a={written}\n;}};")).unwrap();
+        assert_eq!(jaas.sections[0].modules[0].option("a"), Some(value), "{written}");
+        assert_eq!(jaas.syntax_warnings().any(|(line, ..)| line == 2), is_cut, "{written}");
+    }
+}
+
+#[test]
 fn a_path_may_be_a_url() {
     for text in ["/a/b", "file:/a/b", "file:///a/b", "file://a/b", "FILE:/a/b"] {
         assert_eq!(path(text), PathBuf::from("/a/b"), "{text}");
