@@ -77,6 +77,10 @@ impl StorageError {
                 StorageErrorKind::Descriptors,
                 "raise the limit on open files of the server (LimitNOFILE) or of the system (fs.file-max)",
             ),
+            io::ErrorKind::FileTooLarge => (
+                StorageErrorKind::Failed,
+                "lift the server's limit on the size of files (LimitFSIZE, ulimit -f), then restart it",
+            ),
             io::ErrorKind::PermissionDenied => (
                 StorageErrorKind::Directory,
                 "give the user that runs the server access to the data directories",

@@ -154,17 +154,20 @@ impl<D: Disk> SpaceMonitor<D> {
         }
     }
 
-    /// Returns `reported`, unless a quota is suspected and a trial confirms it. The result is then the highest threshold
-    /// that still fits. `kept` is the space that the reserve file needs.
+    /// Returns `reported`, unless a quota is suspected and a trial confirms it. The result is then the space for elections
+    /// if that still fits. `kept` is the space that the reserve file needs.
+    ///
+    /// A quota needs no higher threshold against flapping, because only a failed write makes it count as full again.
     fn verified(&mut self, reported: u64, kept: u64) -> u64 {
         let SpaceThresholds { full_below, good_from, .. } = self.thresholds;
         self.suspects_quota =
-            self.suspects_quota && reported >= good_from + kept && !self.fits(good_from + kept);
-        if !self.suspects_quota {
-            return reported;
+            self.suspects_quota && reported >= good_from + kept && !self.fits(full_below + kept);
+        let for_elections = self.thresholds.elections_from() + kept;
+        match self.suspects_quota {
+            false => reported,
+            true if self.fits(for_elections) => for_elections,
+            true => 0,
         }
-        let lower = [full_below + kept, self.thresholds.elections_from() + kept];
-        lower.into_iter().find(|bytes| self.fits(*bytes)).unwrap_or(0)
     }
 
     /// Allocates a file of this size in each directory, and removes it. Only a lack of space counts as a failure.
@@ -270,14 +273,12 @@ mod tests {
     }
 
     #[test]
-    fn a_quota_has_the_thresholds_of_a_full_disk_once_a_write_has_failed() {
+    fn after_a_failed_write_a_quota_is_full_until_it_leaves_the_minimum_of_a_healthy_disk() {
         let disk = MemDisk::new();
         disk.hide_capacity();
         let mut space = monitor(&disk);
         space.release_reserve();
-        for (quota, full, exhausted) in
-            [(50, true, true), (149, true, true), (150, true, false), (250, false, false)]
-        {
+        for (quota, full, exhausted) in [(50, true, true), (149, true, true), (150, false, false)] {
             disk.set_capacity(Some(quota));
             space.check();
             assert_eq!((space.full, space.exhausted), (full, exhausted), "{quota}");
