@@ -1,16 +1,17 @@
 //! Finds Kerberos settings that Java reads, but the system's library does not.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::action::{Readiness, Urgency};
 use super::process::JavaProcess;
 use crate::config::finding::clip;
 use crate::config::{Settings, keys};
-use crate::kerberos::keytab::{self, enctype_name};
+use crate::kerberos::keytab::{self, KeytabEntry, enctype_name};
 use crate::kerberos::krb5_conf::{DEFAULT_PATH, Krb5Conf};
 use crate::kerberos::krb5_ffi::enctypes::EnctypeList;
 
-/// The encryption types that Java can decrypt, in the order in which KDCs usually prefer them for tickets.
+/// The encryption types that Java can decrypt, the strongest first.
 const JAVA_TYPES: [i32; 6] = [20, 19, 18, 17, 16, 23];
 
 pub(super) fn check(settings: &Settings, process: Option<&JavaProcess>, report: &mut Readiness) {
@@ -51,8 +52,11 @@ fn check_key_types(settings: &Settings, conf: &Krb5Conf, permitted: &[i32], repo
         let service = principal.split(['/', '@']).next().unwrap_or_default();
         let own =
             keys.entries.iter().filter(|key| service == "*" || key.primary().eq_ignore_ascii_case(service));
-        let held: Vec<i32> = own.map(|key| key.enctype).collect();
-        let Some((urgency, refused)) = refused_types(&held, permitted) else { continue };
+        let findings = current_types(own).filter_map(|held| refused_types(&held, permitted));
+        let Some((urgency, refused)) = findings.min_by_key(|(urgency, _)| *urgency != Urgency::Required)
+        else {
+            continue;
+        };
         let names = refused.into_iter().map(enctype_name).collect::<Vec<_>>().join(" ");
         let cause = match conf.first(&["libdefaults", EnctypeList::Permitted.setting()]) {
             Some(list) => format!("`permitted_enctypes = {}` in krb5.conf", clip(list)),
@@ -69,10 +73,29 @@ fn check_key_types(settings: &Settings, conf: &Krb5Conf, permitted: &[i32], repo
     }
 }
 
-/// Returns the types among `held` that are not permitted, and that a KDC would prefer to all that are.
+/// Returns for each principal the types of its newest keys, with which new tickets are encrypted, in the keytab's order.
+fn current_types<'a>(keys: impl Iterator<Item = &'a KeytabEntry>) -> impl Iterator<Item = Vec<i32>> {
+    let mut by_principal: BTreeMap<_, BTreeMap<u32, Vec<i32>>> = BTreeMap::new();
+    for key in keys {
+        by_principal
+            .entry((&key.name, &key.realm))
+            .or_default()
+            .entry(key.kvno)
+            .or_default()
+            .push(key.enctype);
+    }
+    by_principal.into_values().filter_map(|versions| versions.into_values().next_back())
+}
+
+/// Returns the types among `held` that are not permitted, and that a KDC would prefer to all that are. Active Directory
+/// takes the strongest type. MIT's KDC takes the principal's first key, which `ktadd` also writes first.
 fn refused_types(held: &[i32], permitted: &[i32]) -> Option<(Urgency, Vec<i32>)> {
-    let preferred = JAVA_TYPES.into_iter().filter(|enctype| held.contains(enctype));
-    let refused: Vec<i32> = preferred.take_while(|enctype| !permitted.contains(enctype)).collect();
+    let strongest = JAVA_TYPES.into_iter().filter(|enctype| held.contains(enctype));
+    let mut refused: Vec<i32> = strongest.take_while(|enctype| !permitted.contains(enctype)).collect();
+    let is_refused_too =
+        |first: &&i32| JAVA_TYPES.contains(first) && !permitted.contains(first) && !refused.contains(first);
+    let first = held.first().filter(is_refused_too);
+    refused.extend(first);
     let has_usable_key = held.iter().any(|enctype| permitted.contains(enctype));
     (!refused.is_empty())
         .then_some((if has_usable_key { Urgency::Advised } else { Urgency::Required }, refused))
@@ -127,6 +150,7 @@ mod tests {
         assert_eq!(refused_types(&[18, 17, 23], &[23]), Some((Urgency::Advised, vec![18, 17])));
         assert_eq!(refused_types(&[23], &[18, 17]), Some((Urgency::Required, vec![23])));
         assert_eq!(refused_types(&[18, 17, 16, 23, 26], &[18]), None);
+        assert_eq!(refused_types(&[17, 18], &[18]), Some((Urgency::Advised, vec![17])));
         assert_eq!(refused_types(&[], &[18]), None);
     }
 }
