@@ -111,7 +111,7 @@ impl Material {
     }
 
     /// Returns the certificates of both trust stores.
-    fn all_trusted(&self) -> impl Iterator<Item = &Vec<u8>> {
+    pub fn all_trusted(&self) -> impl Iterator<Item = &Vec<u8>> {
         self.trusted.iter().chain(self.incoming.iter().flat_map(|store| store.trusted.iter()))
     }
 
@@ -182,8 +182,8 @@ impl Material {
         expiry::first_to_expire(self.chain_for(Purpose::SERVER), &self.trusted)
     }
 
-    /// Like [`Material::first_to_expire`], for the chain in `client.keyStore`.
-    pub(crate) fn first_outgoing_to_expire(&self) -> Option<Certificate<'_>> {
+    /// Returns the certificate whose expiry ends the chain in `client.keyStore`.
+    pub fn first_outgoing_to_expire(&self) -> Option<Certificate<'_>> {
         let chain = self.keys.has_client_store().then(|| self.chain_for(Purpose::CLIENT))?;
         expiry::first_to_expire(chain, self.trusted_for(Purpose::CLIENT))
     }

@@ -5,6 +5,7 @@
 //! available, and the other members may be configured differently, so a finding is a warning and never
 //! prevents startup.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use super::purpose::Purpose;
 use super::refusal;
 use super::trust::Trust;
 use crate::config::quorum::Ensemble;
-use crate::config::settings::{ClientAuth, TlsSide};
+use crate::config::settings::{ClientAuth, TlsSide, TlsStoreSettings};
 use crate::os::clock;
 
 /// Returns warnings about certificates that ensemble members are likely to reject, one line each. `me` is
@@ -38,8 +39,10 @@ pub fn certificate_warnings(
         return Ok(Vec::new());
     };
     let trust = Trust::new(&material)?;
-    let file = side.key_store.location.clone().unwrap_or_default();
-    if let Some(why) = rejection_reason(&material, &trust, purposes(side), clock::wall_ms() / 1000) {
+    let now = clock::wall_ms() / 1000;
+    if let Some(why) = rejection_reason(&material, &trust, purposes(side), now) {
+        let file =
+            store_at_fault(&material, &side.key_store, &side.client_key_store, now).unwrap_or_default();
         let text = format!(
             "{why}: members that use the same trust store will reject this server's certificate, so no quorum \
              can form"
@@ -152,6 +155,19 @@ pub(super) fn chain_defect(material: &Material, purposes: &[Purpose], now: i64) 
         Ok(trust) => rejection_reason(material, &trust, purposes, now),
         Err(error) => Some(error.problem),
     }
+}
+
+/// Returns the file to blame for a rejected certificate: a common store, or the separate one that replaces it when
+/// this server has the client's role.
+pub(super) fn store_at_fault(
+    material: &Material,
+    common: &TlsStoreSettings,
+    separate: &TlsStoreSettings,
+    now: i64,
+) -> Option<PathBuf> {
+    let is_separate =
+        separate.location.is_some() && chain_defect(material, &[Purpose::SERVER], now).is_none();
+    if is_separate { separate.location.clone() } else { common.location.clone() }
 }
 
 fn rejection_reason(material: &Material, trust: &Trust, purposes: &[Purpose], now: i64) -> Option<String> {

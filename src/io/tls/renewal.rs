@@ -26,7 +26,7 @@ use super::crl;
 use super::error::TlsError;
 use super::hosts::{describe_hosts, is_valid_for_host, server_name};
 use super::material::{Material, files};
-use super::members::chain_defect;
+use super::members::{chain_defect, store_at_fault};
 use super::purpose::Purpose;
 use super::trust::Trust;
 use crate::config::settings::TlsSide;
@@ -206,11 +206,8 @@ impl Renewal {
             Kept::TrustStore => (&self.side.trust_store, &self.side.server_trust_store),
             _ => (&self.side.key_store, &self.side.client_key_store),
         };
-        // The separate stores have no part in the verification of the server's role.
-        let is_separate = separate.location.is_some() && chain_defect(new, &[Purpose::SERVER], now).is_none();
-        let store = if is_separate { separate } else { common };
         let error = TlsError {
-            file: store.location.clone(),
+            file: store_at_fault(new, common, separate, now),
             problem: format!("with this file, peers would reject this server's certificate: {why}"),
             remedy: "install a valid certificate with its intermediate certificates, and have its CA in the \
                      trust store (a restart loads the files as they are)"

@@ -79,6 +79,30 @@ fn the_quorum_and_metrics_key_stores_are_checked() {
 }
 
 #[test]
+fn a_separate_store_is_checked_and_named() {
+    let pki = Pki::new();
+    pki.write(
+        "old.pem",
+        &pki.ca.issue("outgoing", 2, |params| params.not_after = rcgen::date_time_ymd(2021, 1, 1)),
+    );
+    pki.write("myid", "1");
+    let [data, own, outgoing, ca] =
+        ["", "server.pem", "old.pem", "ca.pem"].map(|name| pki.path(name).display().to_string());
+    let config = pki.write(
+        "zoo.cfg",
+        &format!(
+            "dataDir={data}\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nserver.1=localhost:2888:3888\nserver.2=localhost:2889:3889\n\
+             sslQuorum=true\nssl.quorum.keyStore.location={own}\nssl.quorum.trustStore.location={ca}\n\
+             ssl.quorum.client.keyStore.location={outgoing}\n"
+        ),
+    );
+    let text = doctor(&[], &["tls", "--config", &config.display().to_string()]).text();
+    for part in ["(ssl.quorum.client.keyStore) expired", &format!("{outgoing}: a certificate in the chain")] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
 fn an_expired_ca_is_an_error_only_if_the_servers_certificate_depends_on_it() {
     let pki = Pki::new();
     let retired = Authority::with("retired", |params| params.not_after = rcgen::date_time_ymd(2020, 1, 1));

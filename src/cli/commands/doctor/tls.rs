@@ -136,7 +136,13 @@ fn host_aliases<'a>(settings: &'a Settings, port: &HostPort) -> Vec<&'a str> {
 
 /// Loads the configured stores as the server would, and checks when their certificates expire.
 fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
-    for (name, store) in [("key store", &side.key_store), ("trust store", &side.trust_store)] {
+    let names = [
+        "key store",
+        "trust store",
+        "key store for outgoing connections",
+        "trust store for incoming connections",
+    ];
+    for (name, store) in names.into_iter().zip(side.stores()) {
         report_store_type(name, store, report);
     }
     match Material::load(side, prefix) {
@@ -148,13 +154,17 @@ fn check_stores(side: &TlsSide, prefix: &str, report: &mut DoctorReport) {
                 let what = format!("intermediate {} ({prefix}keyStore)", issuer.display_name());
                 check_expiry(&what, issuer.not_after, report);
             }
+            if let Some(outgoing) = material.first_outgoing_to_expire() {
+                let what = format!("{} ({prefix}client.keyStore)", outgoing.display_name());
+                check_expiry(&what, outgoing.not_after, report);
+            }
             for list in ListStatus::of_all(&material.crls, now()) {
                 check_list(&list, prefix, report);
             }
             if let Some(ca) = ca_expiry::limiting_ca(&material) {
                 check_own_ca(&ca, prefix, report);
             }
-            for trusted in material.trusted.iter().filter_map(|der| Certificate::read(der).ok()) {
+            for trusted in material.all_trusted().filter_map(|der| Certificate::read(der).ok()) {
                 let what = format!("trusted {}", trusted.display_name());
                 // The server ignores the dates of a CA, but not those of a peer that it trusts individually.
                 if trusted.is_authority() {
