@@ -79,6 +79,22 @@ impl PortContext {
             large_reply_permits: Arc::new(large),
         }
     }
+
+    async fn take_turn(&self, queueing: Queueing) -> Option<OwnedSemaphorePermit> {
+        let permits = Arc::clone(&self.handler_permits);
+        let limit = Duration::from_millis(HTTP_QUEUE_TIMEOUT_MS);
+        match queueing {
+            Queueing::Allowed => tokio::time::timeout(limit, permits.acquire_owned()).await.ok()?.ok(),
+            Queueing::Refused => permits.try_acquire_owned().ok(),
+        }
+    }
+}
+
+/// Whether the requests of a connection may wait for their turn.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Queueing {
+    Allowed,
+    Refused,
 }
 
 /// The client of a connection.
@@ -87,6 +103,7 @@ struct HttpCaller {
     local_peer: Option<LocalPeer>,
     secure: bool,
     certificate: Option<X509Identity>,
+    queueing: Queueing,
 }
 
 /// Serves the requests of one connection. `tls` is `None` for plaintext. For TLS it holds the identity from
@@ -96,12 +113,19 @@ pub(super) async fn run<S>(
     peer: SocketAddr,
     local_peer: Option<LocalPeer>,
     tls: Option<Option<X509Identity>>,
+    queueing: Queueing,
     context: Arc<PortContext>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let pace = Arc::new(ConnectionDeadline::new(context.idle));
-    let caller = Arc::new(HttpCaller { peer, local_peer, secure: tls.is_some(), certificate: tls.flatten() });
+    let caller = Arc::new(HttpCaller {
+        peer,
+        local_peer,
+        secure: tls.is_some(),
+        certificate: tls.flatten(),
+        queueing,
+    });
     let service = {
         let pace = Arc::clone(&pace);
         service_fn(move |request| {
@@ -185,9 +209,7 @@ async fn dispatch(
         secure: caller.secure,
         certificate: caller.certificate.clone(),
     };
-    let turn = Arc::clone(&context.handler_permits).acquire_owned();
-    let turn = tokio::time::timeout(Duration::from_millis(HTTP_QUEUE_TIMEOUT_MS), turn).await;
-    let Ok(Ok(turn)) = turn else { return Err(busy()) };
+    let turn = context.take_turn(caller.queueing).await.ok_or_else(busy)?;
     let site = Arc::clone(&context.handler);
     let mut work = tokio::task::spawn_blocking(move || {
         // The permit moves into the closure, so that it stays taken even if the connection closes while the

@@ -15,7 +15,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::debug;
 
 use super::HttpHandler;
-use super::connection::{PortContext, run};
+use super::connection::{PortContext, Queueing, run};
 use crate::limits::{ACCEPT_PAUSE_MS, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_MS};
 use crate::net::listener::{ListenAddress, bind};
 use crate::net::sockets::{Listener, Listening};
@@ -27,6 +27,10 @@ use crate::tls::unify::{DetectedProtocol, detect_within};
 /// Maximum number of connections per HTTP port. Further connections are closed immediately. Scrapers, probes
 /// and operators together need a few dozen.
 const HTTP_CONNECTIONS: usize = 128;
+
+/// The last places of an address or a port, in which no request waits for its turn. A client that has given up looks
+/// like one that has half-closed, so its requests would otherwise leave no place for a health probe.
+pub(super) const HTTP_PROBE_PLACES: usize = 4;
 
 /// Whether a port accepts HTTP, HTTPS or both.
 #[derive(Debug, Clone)]
@@ -112,7 +116,7 @@ async fn handle_connection(
     peer: SocketAddr,
     wire: HttpSecurity,
     context: Arc<PortContext>,
-    _permit: HttpConnectionPermit,
+    permit: HttpConnectionPermit,
 ) {
     // An error is ignored because the connection also works without this option.
     let _ = stream.set_nodelay(true);
@@ -130,9 +134,11 @@ async fn handle_connection(
             Err(_) => return,
         },
     };
-    let Some(tls) = tls else { return run(stream, peer, local_peer, None, context).await };
+    let Some(tls) = tls else { return run(stream, peer, local_peer, None, permit.queueing, context).await };
     match tls.accept(stream, peer.ip().to_canonical()).await {
-        Ok((stream, certificate)) => run(stream, peer, local_peer, Some(certificate), context).await,
+        Ok((stream, certificate)) => {
+            run(stream, peer, local_peer, Some(certificate), permit.queueing, context).await
+        }
         Err(refusal) => {
             debug!(%peer, reason = %refusal.reason, "refused an HTTPS handshake");
             context.handler.tls_refused(peer, &refusal);
@@ -149,6 +155,7 @@ struct ConnectionLimiter(Mutex<(usize, HashMap<IpAddr, usize>)>);
 struct HttpConnectionPermit {
     limiter: Arc<ConnectionLimiter>,
     from: IpAddr,
+    queueing: Queueing,
 }
 
 impl ConnectionLimiter {
@@ -160,8 +167,10 @@ impl ConnectionLimiter {
         }
         inner.0 += 1;
         inner.1.insert(from, of_address + 1);
+        let places_left = (HTTP_CONNECTIONS - inner.0).min(HTTP_CONNECTIONS_PER_ADDRESS - (of_address + 1));
         drop(inner);
-        Some(HttpConnectionPermit { limiter: Arc::clone(limiter), from })
+        let queueing = if places_left < HTTP_PROBE_PLACES { Queueing::Refused } else { Queueing::Allowed };
+        Some(HttpConnectionPermit { limiter: Arc::clone(limiter), from, queueing })
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::config::settings::IpStack;
-use crate::limits::{HTTP_BODY_BYTES, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_BYTES};
+use crate::limits::{HTTP_ANSWERS, HTTP_BODY_BYTES, HTTP_CONNECTIONS_PER_ADDRESS, HTTP_HEAD_BYTES};
 use crate::net::ListenAddress;
 
 /// A handler that describes each request in its reply and counts its calls.
@@ -18,6 +18,9 @@ struct EchoHandler(AtomicUsize);
 impl HttpHandler for EchoHandler {
     fn answer(&self, mut asked: HttpRequest) -> Reply {
         self.0.fetch_add(1, Ordering::SeqCst);
+        if asked.path == "/slow" {
+            std::thread::sleep(Duration::from_secs(3));
+        }
         if asked.path == "/refused" {
             return Reply::text(StatusCode::UNAUTHORIZED, "who are you?\n");
         }
@@ -123,6 +126,27 @@ fn a_request_is_answered_after_its_sender_has_half_closed() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     }
+}
+
+#[test]
+fn abandoned_requests_leave_places_for_probes() {
+    let port = port();
+    let waiting: Vec<TcpStream> =
+        (listener::HTTP_PROBE_PLACES..HTTP_CONNECTIONS_PER_ADDRESS).map(|_| port.connect()).collect();
+    for mut stream in &waiting {
+        stream.write_all(b"GET /slow HTTP/1.1\r\nhost: x\r\n\r\n").unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        stream.set_nonblocking(true).unwrap();
+    }
+    for _ in 0..3000 {
+        if port.site.0.load(Ordering::SeqCst) < HTTP_ANSWERS {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+    assert!(port.get("/slow").starts_with("HTTP/1.1 503"));
+    assert!(port.get("/livez").starts_with("HTTP/1.1 200"));
+    let unanswered = waiting.iter().filter(|stream| stream.peek(&mut [0]).is_err()).count();
+    assert!(unanswered > 2 * HTTP_ANSWERS, "the refusal did not wait for the queue's timeout");
 }
 
 #[test]
