@@ -126,11 +126,11 @@ try_on_clients() { # try_on_clients STEP CONFIG --baseline DIR --pid PID OPTION.
     local file
     case $1 in
         begin)
-            [ ! -e "$ROOT/gives-no-counts" ] || return 2
+            [[ ! -e $ROOT/gives-no-counts || $* = *--without-counts* ]] || return 2
             [ -e "$4/baseline.json" ] || { mkdir -p "$4/members" && : > "$4/baseline.json" && echo saved >> "$ROOT/baselines"; }
             echo '{}'
             ;;
-        judge) [ "$({ find "$4/members" -type f; compgen -G "$ROOT/../*/gives-no-counts"; } | wc -l)" -ge 2 ] && cat "$ROOT/verdict" ;;
+        judge) [ "$(find "$4/members" -type f | wc -l)" -ge 2 ] && cat "$ROOT/verdict" ;;
         move)
             [[ $* != *--with-logins* ]] && event "move $8"
             for file in "$ROOT"/../zk?/verdict-after-move; do [ ! -e "$file" ] || mv "$file" "${file%-after-move}"; done

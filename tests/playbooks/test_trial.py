@@ -63,11 +63,11 @@ class Verdicts(TrialLab):
         self.assertIn("zk3: warning: not checked: whether its clients still work", self.said)
         self.assertEqual(self.events(), RESTARTS)
 
-    def test_a_rollback_names_a_member_that_had_no_baseline(self) -> None:
+    def test_a_member_that_gave_no_counts_is_rolled_back_too(self) -> None:
         self.zk1.write("gives-no-counts")
         self.harm(self.zk2)
-        self.assertIn("zk1 still has the change", self.refuses("taken back", "apply"))
-        self.assertEqual(self.changed(), ["zk1"])
+        self.refuses("taken back", "apply")
+        self.assertEqual((self.changed(), self.on_trial()), ([], []))
 
     def test_a_deny_rule_has_no_trial(self) -> None:
         for host in self.hosts.values():

@@ -217,3 +217,12 @@ fn status_warns_of_a_refused_handshake_but_not_of_a_probe() {
     let _stranger = Blocking::start(pki.config("stranger.pem", port)).unwrap();
     eventually("the warning", || trial.status().contains("whose handshake has failed"));
 }
+
+#[test]
+fn a_baseline_without_counts_makes_the_verdict_incomplete() {
+    let mut trial = Trial::start(Spec::new());
+    assert_eq!(trial.step("begin", &["--without-counts"]).0, 0);
+    trial.reload("maxClientCnxns=50");
+    let verdict = trial.verdict(0);
+    assert_eq!((&verdict["changed"][0], &verdict["is_complete"]), (&"maxClientCnxns".into(), &false.into()));
+}

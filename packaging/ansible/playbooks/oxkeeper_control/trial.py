@@ -91,8 +91,7 @@ class Trial:
         # The members that have a baseline.
         self._witnesses: list[str] = []
         self._remaining: list[str] = []
-        # The members that this run has changed, with or without a baseline.
-        self._installed: list[str] = []
+        self._has_installed = False
         self._verdicts: dict[str, Verdict] = {}
         # Why a changed member has given no verdict.
         self._errors: dict[str, str] = {}
@@ -144,7 +143,7 @@ class Trial:
                 self._ensemble.call("share_counts", host, files=others)
 
     def _after_change(self, host: str) -> None:
-        self._installed.append(host)
+        self._has_installed = True
         if host in self._remaining:
             self._remaining.remove(host)
             self._changed = [*(other for other in self._changed if other != host), host]
@@ -213,7 +212,7 @@ class Trial:
         doubts = ((host, f"warning: possibly harmed: {text}") for host, own in self._verdicts.items() for text in own.doubts)
         lines += attribute_each(doubts)[:MOST_LISTED]
         if not all(verdict.is_complete for verdict in verdicts):
-            lines.append("warning: There were too many clients to count them all.")
+            lines.append("warning: Not all clients could be counted.")
         if verdicts:
             lines += self._summary()
         if harms := self._harms():
@@ -250,10 +249,5 @@ class Trial:
         kept = attribute_each((reply.host, f"kept {printable(line)}") for reply in replies for line in reply.all("kept"))
         if kept and (unchanged := [host for host in members if host not in self._changed]):
             kept.append(f"Run the corrected change soon, because {', '.join(unchanged)} did not get what was kept.")
-        kept += [
-            f"{host} still has the change, because it had no baseline. The corrected run will replace it."
-            for host in self._installed
-            if host not in self._witnesses
-        ]
-        ending = [*failures, UNFINISHED] if failures else [TAKEN_BACK, *([] if self._installed else [NOT_CARRIED_OUT])]
+        ending = [*failures, UNFINISHED] if failures else [TAKEN_BACK, *([] if self._has_installed else [NOT_CARRIED_OUT])]
         raise Failure("\n".join([harm, *kept, *ending]))

@@ -23,11 +23,12 @@ survey_trial() {
 begin_trial() {
     $IS_RESUMED || end_trial
     has_server_lines || return 0
-    if trial begin --json > "$folder/counts" 2> "$folder/output"; then
-        reply counts "$(< "$folder/counts")"
-    else
+    if ! trial begin --json > "$folder/counts" 2> "$folder/output"; then
         warn_at_end "not checked: whether the clients of this member still work: $(paste -sd' ' "$folder/output")"
+        # Without a baseline, a rollback leaves the change on this member. That is right only if its present files have errors.
+        trial begin --json --without-counts > "$folder/counts" 2> /dev/null || return 0
     fi
+    reply counts "$(< "$folder/counts")"
 }
 
 share_counts() { cp "$FILES"/*.json "$TRIAL/baseline/members" && sync; }

@@ -76,7 +76,13 @@ enum Step {
     /// --json prints on each member to DIR/members/NAME.json on the others.
     #[command(after_help = "Examples:
   oxkeeper trial begin --config /etc/oxkeeper/zoo.cfg --baseline before --json")]
-    Begin(BaselineArgs),
+    Begin {
+        #[command(flatten)]
+        trial: BaselineArgs,
+        /// Save only the settings, for a server that does not answer
+        #[arg(long)]
+        without_counts: bool,
+    },
     /// Compare the clients with the baseline, after a change
     ///
     /// Exits with status 1 if the change has made a working client fail, and with status 2 if it cannot be judged.
@@ -114,7 +120,7 @@ enum Step {
 pub(crate) fn run(args: &TrialArgs) -> ExitStatus {
     let result = match &args.step {
         Step::Counts(server) => server.activity().map(|activity| server.show_counts(activity)),
-        Step::Begin(trial) => begin(trial),
+        Step::Begin { trial, without_counts } => begin(trial, *without_counts),
         Step::Judge(trial) => judge(trial),
         Step::Move { trial, most, with_logins } => move_clients(trial, usize::from(*most), *with_logins),
         Step::PrepareRollback { trial, saved, rotating } => prepare_rollback(trial, saved, *rotating),
@@ -125,14 +131,15 @@ pub(crate) fn run(args: &TrialArgs) -> ExitStatus {
     })
 }
 
-fn begin(trial: &BaselineArgs) -> Result<ExitStatus, TrialError> {
+fn begin(trial: &BaselineArgs, without_counts: bool) -> Result<ExitStatus, TrialError> {
     if !Baseline::exists(&trial.baseline) {
-        let activity = match trial.server.activity() {
+        let empty = Activity { taken_ms: clock::wall_ms(), ..Activity::default() };
+        let activity = match (!without_counts).then(|| trial.server.activity()) {
+            // Like a table that has overflowed, it is no evidence that a client was not being refused.
+            None => Activity { lost_refusal_ms: empty.taken_ms, ..empty },
             // A member that is down has no clients, but its settings are needed all the same.
-            Err(TrialError::Server(FactsError::NotRunning)) => {
-                Activity { taken_ms: clock::wall_ms(), ..Activity::default() }
-            }
-            other => other?,
+            Some(Err(TrialError::Server(FactsError::NotRunning))) => empty,
+            Some(other) => other?,
         };
         Baseline::save(&trial.baseline, &trial.server.request(), without_secrets(activity))?;
     }
@@ -227,7 +234,7 @@ fn count_lines(activity: &Activity) -> Vec<String> {
         }
     }
     if activity.lost_refusal_ms.max(activity.lost_work_ms) > 0 {
-        lines.push("warning: the server has had too many clients to count them all".to_owned());
+        lines.push("warning: not all clients could be counted".to_owned());
     }
     if lines.is_empty() {
         lines.push("the server has seen no client".to_owned());

@@ -370,7 +370,7 @@ impl Verdict {
         );
         lines.extend(self.harms.iter().take(MAX_LISTED).map(|harm| format!("harmed: {}", harm.text)));
         if !self.is_complete {
-            lines.push("warning: there were too many clients to count them all".to_owned());
+            lines.push("warning: not all clients could be counted".to_owned());
         }
         let unseen: Vec<String> = self.expected.difference(&self.worked).cloned().collect();
         if self.outcome == Outcome::Passed && !unseen.is_empty() {
