@@ -96,7 +96,8 @@ fn a_separate_store_is_checked_and_named() {
              ssl.quorum.client.keyStore.location={outgoing}\n"
         ),
     );
-    let text = doctor(&[], &["tls", "--config", &config.display().to_string()]).text();
+    let diagnosis = doctor(&[], &["tls", "--config", &config.display().to_string()]);
+    let text = diagnosis.text();
     for part in ["(ssl.quorum.client.keyStore) expired", &format!("{outgoing}: a certificate in the chain")] {
         assert!(text.contains(part), "{part}: {text}");
     }
