@@ -6,6 +6,6 @@ into=$(cd "$1" && pwd)
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # Messages, units and alert rules name a page without its folder.
-for page in docs/{README,upgrading,earlier-releases}.md docs/{guide,reference,internals}/*.md security/*.md; do
+for page in docs/{README,upgrading}.md docs/{guide,reference,internals}/*.md security/*.md; do
     sed -E 's#\]\((\.\./)*(docs/)?((guide|reference|internals|security)/)?#](#g' "$page" > "$into/${page##*/}"
 done

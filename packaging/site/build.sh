@@ -62,7 +62,7 @@ broken_links() {
 mkdir "$book/pages"
 cp packaging/site/{book.toml,site.css} "$book"
 contents > "$book/pages/SUMMARY.md"
-for page in docs/{upgrading,earlier-releases}.md docs/{guide,reference,internals}/*.md security/*.md; do
+for page in docs/upgrading.md docs/{guide,reference,internals}/*.md security/*.md; do
     grep -qF "]($page)" "$book/pages/SUMMARY.md" || die "$page has no row in docs/README.md"
 done
 mapfile -t pages < <(sed -nE 's/.*\]\((.*)\)$/\1/p' "$book/pages/SUMMARY.md")
