@@ -14,7 +14,7 @@ presents_issued() { # presents_issued HOST: it presents the certificate that `ox
 roll_out() {
     local before
     before=$(each process_id)
-    step admin certificates,setup "$1" && step admin setup copy-all && each step setup install-certificates &&
+    step admin certificates "$1" && step admin setup copy-all && each step setup install-certificates &&
         eventually each presents_issued && each serves && eventually each is_healthy && [ "$(each process_id)" = "$before" ]
 }
 
