@@ -6,7 +6,7 @@ use crate::support::repository::read;
 const PAGES: [&str; 4] = [
     "docs/guide/tutorial.md",
     "docs/guide/certificates.md",
-    "docs/reference/members.md",
+    "docs/guide/members.md",
     "docs/reference/setup.md",
 ];
 const BACKUP_PAGES: [&str; 2] = ["docs/guide/backup.md", "docs/reference/recovery.md"];
