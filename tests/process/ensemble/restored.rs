@@ -1,5 +1,5 @@
 //! Backs up a three-member ensemble under load, destroys all its disks, and restores it to a point in time by
-//! following the steps in `docs/reference/recovery.md`.
+//! following the steps in `docs/guide/backup.md`.
 //!
 //! The restored tree, including stats and ACLs, must equal the tree that a client read at that point. A
 //! second test covers a snapshot that was put in place by another restore tool.
@@ -139,7 +139,7 @@ fn back_up_and_destroy(group: &mut Group, backup: &Path, kept: &Path) -> LostEns
     LostEnsemble { point: format!("0x{zxid:x}"), tree: seen, epoch: zxid >> 32, last_zxid: last }
 }
 
-/// Performs steps 2 and 3 of the restore procedure in `docs/reference/recovery.md`.
+/// Performs steps 2 and 3 of the restore procedure in `docs/guide/backup.md`.
 fn restore(group: &mut Group, backup: &Path, lost: &LostEnsemble) {
     let mut epoch = None;
     for id in group.ids() {

@@ -9,14 +9,14 @@ const PAGES: [&str; 4] = [
     "docs/guide/members.md",
     "docs/reference/setup.md",
 ];
-const BACKUP_PAGES: [&str; 2] = ["docs/guide/backup.md", "docs/reference/recovery.md"];
+const BACKUP_PAGE: &str = "docs/guide/backup.md";
 const PLAYBOOK_TEST: &str = "tests/packages/hosts/playbooks.sh";
 
 /// Returns the commands in the indented block after the comment `<!-- step: NAME -->`. Each line is one
 /// command.
 pub fn step(name: &str) -> Vec<&'static str> {
     let marker = format!("<!-- step: {name} -->\n\n");
-    let mut pages = PAGES.into_iter().chain(BACKUP_PAGES);
+    let mut pages = PAGES.into_iter().chain([BACKUP_PAGE]);
     let (_, rest) = pages.find_map(|page| read(page).split_once(&marker)).expect("the manual has the step");
     let commands: Vec<_> = rest.lines().map_while(|line| line.strip_prefix("    ")).collect();
     assert!(!commands.is_empty(), "the step {name} has no commands");
