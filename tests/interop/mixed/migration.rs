@@ -1,5 +1,5 @@
 //! Tests a live migration. A running ZooKeeper ensemble is replaced by Oxkeeper one server at a time and then
-//! rolled back, with the commands from `docs/reference/migration-details.md`.
+//! rolled back, with the commands from `docs/guide/migration.md`.
 //!
 //! No session may expire and no acknowledged write may be lost. Ephemerals and watches are verified after
 //! each step, and the history of a lock at the end.

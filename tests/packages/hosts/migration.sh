@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016 # quoted scripts are expanded on the hosts
-# migration.sh: follows docs/reference/migration-details.md from Debian's own package to its end.
+# migration.sh: follows the manual steps of docs/guide/migration.md from Debian's own package to its end.
 
 install_zookeeper() { # install_zookeeper HOST
     on "$1" 'dpkg -i /opt/zookeeper_*.deb
@@ -25,9 +25,9 @@ fits_the_ensemble() {
 }
 
 replace_server() {
-    fits_the_ensemble "$1" && step "$1" migration-details stop-zookeeper &&
+    fits_the_ensemble "$1" && step "$1" migration stop-zookeeper &&
         on "$1" '! grep -qsx java /proc/[0-9]*/comm && oxkeeper fsck /var/lib/zookeeper' &&
-        step "$1" migration-details start-oxkeeper && runs "$1" oxkeeper && fits_the_ensemble "$1"
+        step "$1" migration start-oxkeeper && runs "$1" oxkeeper && fits_the_ensemble "$1"
 }
 
 # runs HOST java|oxkeeper: that program is the only server on the host, and serves the data.
@@ -47,7 +47,7 @@ finish_migration() {
 
 undo_finished_migration() {
     on "$1" 'systemctl mask zookeeper && dpkg -i /opt/zookeeper*.deb' &&
-        step "$1" migration-details copy-back && step "$1" migration-details go-back
+        step "$1" migration copy-back && step "$1" migration go-back
 }
 
 scenario_migration() {
@@ -62,7 +62,7 @@ scenario_migration() {
     holds 'an observer is added' reconfigure "-add $observer"
     holds 'the file that ZooKeeper would read lists it' eventually each file_has_observer
     holds 'the observer is removed' reconfigure '-remove 4'
-    holds 'a host goes back' step zk2 migration-details go-back
+    holds 'a host goes back' step zk2 migration go-back
     requires 'it runs ZooKeeper' runs zk2 java || return
     holds 'it is replaced again' replace_server zk2
     requires 'each host finishes the migration and purges ZooKeeper' each finish_migration || return

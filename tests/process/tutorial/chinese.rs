@@ -8,7 +8,7 @@ use crate::support::repository::read;
 const PAGE: &str = "docs/guide/quick-start.zh-CN.md";
 const MIGRATION_TEST: &str = "tests/packages/hosts/migration.sh";
 const TUTORIAL: &str = "docs/guide/tutorial.md";
-const MIGRATION_GUIDE: &str = "docs/reference/migration-details.md";
+const MIGRATION_GUIDE: &str = "docs/guide/migration.md";
 
 fn words(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -21,7 +21,7 @@ fn commands(block: &str) -> Vec<&str> {
 /// Returns the commands of an English step that a test runs. [`super::manual`] checks that this is true of every
 /// step of the tutorial.
 fn tested_step(marker: &str, name: &str) -> Vec<&'static str> {
-    let is_migration_step = words(read(MIGRATION_TEST)).contains(&format!(" migration-details {name} "));
+    let is_migration_step = words(read(MIGRATION_TEST)).contains(&format!(" migration {name} "));
     let page = read(if is_migration_step { MIGRATION_GUIDE } else { TUTORIAL });
     let Some((_, rest)) = page.split_once(&format!("{marker}\n\n")) else {
         panic!("no test runs an English step named {name}");
