@@ -63,7 +63,7 @@ fn every_claim_names_a_test_that_exists() {
     let mut claims = 0;
     let files = std::fs::read_dir(named::root().join("security")).expect("security/");
     let pages = files.flatten().map(|e| e.path()).filter(|p| p.extension().is_some_and(|e| e == "md"));
-    for page in pages.chain([named::root().join("docs/reference/differences.md")]) {
+    for page in pages.chain([named::root().join("docs/internals/compatibility.md")]) {
         let text = std::fs::read_to_string(&page).expect("a page");
         for test in named::tests_in(&text) {
             assert!(named::exists(test), "{}: there is no test {test}", page.display());
