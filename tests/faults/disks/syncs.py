@@ -1,6 +1,6 @@
 """Lists the syncs of each member in each event, in order: syncs.py BINARY|zookeeper
 
-This is the source of the table of syncs in docs/reference/failover.md. Needs root.
+This is the source of the table of syncs in docs/internals/storage.md. Needs root.
 """
 
 import re
