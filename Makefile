@@ -175,7 +175,7 @@ sim-long:   ## run 20,000 seeds of the ensemble simulator (ARGS="OXKEEPER_SIM_FR
 	env $(ARGS) OXKEEPER_SIM_SITES=1000 $(SIM) sites:: -- --nocapture
 	OXKEEPER_SIM_SCRIPTED=$${OXKEEPER_SIM_SCRIPTED:-200} OXKEEPER_SIM_LAGGING=200 $(SIM) -- --skip no_seed --skip images:: --skip acl:: --skip every_mutant
 
-bench: $(PACKAGED) ## compare the packaged binary with ZooKeeper, and write tests/bench/results.md (needs root; an hour; resumes)
+bench: $(PACKAGED) ## compare the packaged binary with ZooKeeper, and write tests/bench/results.md (needs root; 90 minutes; resumes)
 	@packaging/setup.sh all
 	OXKEEPER_TEST_BINARY=$(TESTED) OXKEEPER_COMMIT=dev $(CARGO) bench --profile load --locked --bench bench -- $(ARGS)
 

@@ -11,7 +11,7 @@ use crate::alone;
 use crate::format::number;
 use crate::procfs::Machine;
 use crate::scenes::Scale;
-use crate::servers::{JVM, Programs};
+use crate::servers::{JAVA_310, JVM, Programs};
 
 /// Returns the lines for the published page. A run is resumed only if all of them are unchanged.
 pub fn describe(programs: &Programs, scale: &Scale) -> io::Result<Vec<String>> {
@@ -21,7 +21,7 @@ pub fn describe(programs: &Programs, scale: &Scale) -> io::Result<Vec<String>> {
     let mut lines = vec![
         format!("{cpu}, {memory}, Linux {kernel}, {filesystem}, every commit synced"),
         format!("Oxkeeper {}", build(&programs.oxkeeper)?),
-        format!("{} on {jvm}, {}", programs.java_version, JVM.join(" ")),
+        format!("{} and {JAVA_310} on {jvm}, {}", programs.java_version, JVM.join(" ")),
         format!(
             "{} windows of {} s per run, after a warm-up of at most {} s; the large tree has {} leaves",
             scale.times.windows,

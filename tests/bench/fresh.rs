@@ -1,4 +1,5 @@
-//! The rows that each need a new process: the time to become ready or to print the help, and the growth of memory.
+//! The rows that each need a new process: the time to become ready or to print the help, the growth of memory,
+//! and the cost of four-letter words among many sessions.
 //!
 //! A server counts as ready when it sends `READY=1` to systemd's notification socket. Every start uses its
 //! own empty directory, on the same file system as all other rows.
@@ -13,14 +14,19 @@ use crate::results::Results;
 use crate::rows::Measurement;
 use crate::scenes::Scale;
 use crate::servers::{self, Kind, Programs};
-use crate::support::ports;
-use crate::{crowd, tree};
+use crate::stats::median;
+use crate::support::{fourlw, ports};
+use crate::{crowd, load, tree};
 
 /// Number of server starts to measure. `HELPS` is the number of `--help` runs.
 const STARTS: usize = 20;
 const HELPS: usize = 100;
 /// How long to wait for a notification from the server.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The four-letter words whose cost must not depend on the number of sessions. Each has a row of that name.
+const WORDS: [&str; 2] = ["mntr", "envi"];
+const FEW_SESSIONS: usize = 10;
 
 pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results) -> io::Result<()> {
     results.measure("help", kind, || times(HELPS, || help(programs, kind)))?;
@@ -32,7 +38,35 @@ pub fn run(programs: &Programs, kind: Kind, scale: &Scale, results: &mut Results
         let server = servers::start(programs, kind, "")?;
         crowd::idle(server.addr, server.pid(), scale.idle).map(Measurement::one)
     })?;
+    results.measure_all(WORDS, kind, || words(programs, kind, scale))?;
     results.measure("grown", kind, || tree::grown(programs, kind, scale))
+}
+
+/// Measures the CPU time of each of the [`WORDS`] with many idle sessions, relative to that with few.
+fn words(programs: &Programs, kind: Kind, scale: &Scale) -> io::Result<[Measurement; 2]> {
+    // The sessions send no pings, whose cost would count as that of the words.
+    let server = servers::start(programs, kind, "minSessionTimeout=1800000\nmaxSessionTimeout=1800000\n")?;
+    let cpu = |word| {
+        let outcome = load::repeat_serially(server.pid(), scale.times, || {
+            let is_answered = fourlw::is_answer(&fourlw::ask(server.addr.port(), word)?);
+            if is_answered { Ok(()) } else { Err(io::Error::other(format!("{word} was not answered"))) }
+        });
+        outcome.map(Measurement::from)
+    };
+    let with_sessions = |count| {
+        let sessions = crowd::open_many(server.addr, count)?;
+        let measurements = [cpu(WORDS[0])?, cpu(WORDS[1])?];
+        crowd::close_all(sessions)?;
+        io::Result::Ok(measurements)
+    };
+    let few = with_sessions(FEW_SESSIONS)?;
+    let mut many = with_sessions(scale.idle)?;
+    for (many, few) in many.iter_mut().zip(few) {
+        let baseline = median(&few.values).unwrap_or(f64::NAN);
+        many.values.iter_mut().for_each(|value| *value /= baseline);
+        many.warm_up = few.warm_up.zip(many.warm_up).map(|(few, many)| few.followed_by(many));
+    }
+    Ok(many)
 }
 
 /// Calls `once` `count` times and records each duration in milliseconds.

@@ -11,7 +11,7 @@ use crate::results::Results;
 use crate::rows::Group;
 use crate::secure::SecureEnv;
 use crate::servers::Programs;
-use crate::{fresh, greedy, secure, standalone, tree, trio, turns};
+use crate::{fresh, greedy, round_trips, secure, standalone, tree, trio};
 
 /// What all groups and runs share.
 pub struct Runner<'a> {
@@ -35,8 +35,8 @@ impl<'a> Runner<'a> {
     /// Attempts every pending measurement once.
     pub fn pass(&mut self, results: &mut Results) {
         for group in Group::ALL {
-            let together = if group.is_side_by_side() { turns::SERVERS.len() } else { 1 };
-            for servers in turns::SERVERS.chunks(together) {
+            let together = if group.is_side_by_side() { Kind::ALL.len() } else { 1 };
+            for servers in Kind::ALL.chunks(together) {
                 results.run_group(group, servers, |results| {
                     println!("{group:?}, at minute {:.1}", self.minutes());
                     self.run(group, servers[0], results)
@@ -66,6 +66,7 @@ impl<'a> Runner<'a> {
             Group::Rejoin => trio::run_rejoin(programs, kind, &seed()?, scale.times, results),
             Group::Standalone => standalone::run(programs, scale, results),
             Group::Fresh => fresh::run(programs, kind, scale, results),
+            Group::Commands => round_trips::run(programs, kind, results),
             Group::Tree => tree::run(programs, &seed()?, scale, results),
             Group::Backup => tree::run_backup(programs, kind, &seed()?, scale, results),
             Group::Secure => secure::run(programs, kind, env, scale.times, results),

@@ -6,8 +6,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// Apache ZooKeeper on a JVM.
+    /// Apache ZooKeeper 3.9.
     Java,
+    /// Apache ZooKeeper 3.10.
+    Java310,
     /// The server under test.
     Oxkeeper,
     /// An earlier build of Oxkeeper, usually the previous release.
@@ -17,7 +19,12 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 4] = [Self::Java, Self::Oxkeeper, Self::Previous, Self::Floor];
+    pub const ALL: [Self; 5] = [Self::Java, Self::Java310, Self::Oxkeeper, Self::Previous, Self::Floor];
+    pub const JAVA: [Self; 2] = [Self::Java, Self::Java310];
+
+    pub fn is_java(self) -> bool {
+        Self::JAVA.contains(&self)
+    }
 
     /// Parses names that are separated by commas. An earlier build is selected by its file instead.
     pub fn parse_list(list: &str) -> Option<Vec<Self>> {
@@ -29,6 +36,7 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Java => "Java",
+            Self::Java310 => "Java-3.10",
             Self::Oxkeeper => "Oxkeeper",
             Self::Previous => "previous",
             Self::Floor => "floor",

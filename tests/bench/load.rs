@@ -211,6 +211,30 @@ pub fn repeat(
     Ok(Outcome { series, latency, system_calls })
 }
 
+/// Like [`repeat`], but on this thread, so that a window consists of whole operations even if they are slow.
+pub fn repeat_serially(
+    pid: u32,
+    times: Times,
+    mut once: impl FnMut() -> io::Result<()>,
+) -> io::Result<Outcome> {
+    let mut latency = Histogram::default();
+    let series = warm::series(times, |phase, length| {
+        let meter = Meter::start(&[pid])?;
+        let end = Instant::now() + length;
+        let mut operations = 0;
+        while Instant::now() < end {
+            let begun = Instant::now();
+            once()?;
+            if phase == Phase::Measured {
+                latency.record(begun.elapsed());
+            }
+            operations += 1;
+        }
+        meter.finish(operations)
+    })?;
+    Ok(Outcome { series, latency, system_calls: None })
+}
+
 struct Worker<'a> {
     shape: Shape,
     progress: &'a Progress,

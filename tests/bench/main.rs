@@ -125,22 +125,62 @@ fn one_exception_misses_a_goal_of_zero() {
 
 #[test]
 fn a_row_whose_spread_exceeds_its_margin_is_inconclusive() {
-    // The goal is a ratio of 0.25, so both 20 and 31.25 have a margin of a quarter.
+    // The goal is a ratio of 0.3, so both 24 and 37.5 have a margin of a quarter.
     let calm = [90.0, 100.0, 110.0];
     let noisy = [80.0, 100.0, 110.0];
-    assert_eq!(judge("site", &calm, &[20.0, 20.0]), Verdict::Met);
-    assert_eq!(judge("site", &calm, &[31.25, 31.25]), Verdict::Missed(1.25));
-    assert_eq!(judge("site", &noisy, &[20.0, 20.0]), Verdict::Inconclusive);
-    assert_eq!(judge("site", &noisy, &[31.25, 31.25]), Verdict::Inconclusive);
-    assert_eq!(judge("site", &calm, &[15.0, 20.0, 25.0]), Verdict::Inconclusive);
+    assert_eq!(judge("site", &calm, &[24.0, 24.0]), Verdict::Met);
+    assert_eq!(judge("site", &calm, &[37.5, 37.5]), Verdict::Missed(1.25));
+    assert_eq!(judge("site", &noisy, &[24.0, 24.0]), Verdict::Inconclusive);
+    assert_eq!(judge("site", &noisy, &[37.5, 37.5]), Verdict::Inconclusive);
+    assert_eq!(judge("site", &calm, &[18.0, 24.0, 30.0]), Verdict::Inconclusive);
     assert_eq!(judge("site", &calm, &[0.5, 1.0, 2.0]), Verdict::Inconclusive);
-    assert_eq!(judge("site", &[], &[20.0, 20.0]), Verdict::NotJudged);
+    assert_eq!(judge("site", &[], &[24.0, 24.0]), Verdict::NotJudged);
 }
 
 #[test]
 fn an_absolute_goal_does_not_depend_on_java() {
     assert_eq!(judge("rss", &[500.0, 1500.0], &[272.0, 274.0]), Verdict::Met);
     assert_eq!(judge("3-closed", &[], &[0.0, 0.0]), Verdict::Met);
+}
+
+#[test]
+fn the_faster_release_of_zookeeper_is_the_comparison() {
+    let with = |newer, ending| {
+        let runs = [
+            run(Kind::Java, &[100.0], Ending::Steady),
+            run(Kind::Java310, &[newer], ending),
+            run(Kind::Oxkeeper, &[40.0], Ending::Steady),
+        ];
+        let record = record("today", "krb-login", [runs.clone(), runs].concat());
+        (verdict::lines(&record)[0].verdict(), report::markdown(&record))
+    };
+    for (newer, ending, verdict, cell) in [
+        (200.0, Ending::Steady, Verdict::Met, "| 3.9: 100 (100; 100) |"),
+        (40.0, Ending::Steady, Verdict::Missed(2.0), "| 3.10: 40.0 (40.0; 40.0) |"),
+        (200.0, Ending::Cold, Verdict::Inconclusive, "| 100 (100; 100) |"),
+    ] {
+        let (actual, page) = with(newer, ending);
+        assert_eq!(actual, verdict);
+        assert!(page.contains(cell), "{cell}: {page}");
+    }
+}
+
+#[test]
+fn a_goal_relative_to_the_floor_needs_the_floor() {
+    let runs = [(Kind::Java, 600.0), (Kind::Oxkeeper, 300.0), (Kind::Floor, 100.0)]
+        .map(|(server, value)| run(server, &[value], Ending::Steady));
+    let with_floor = record("today", "3-writer-cpu", [runs.clone(), runs].concat());
+    assert_eq!(verdict::lines(&with_floor)[0].verdict(), Verdict::Missed(2.0));
+    assert!(report::markdown(&with_floor).contains("| 100 (100; 100) | 0.500; 3.00 × floor |"));
+    assert_eq!(judge("3-writer-cpu", &[600.0], &[300.0]), Verdict::NotJudged);
+}
+
+#[test]
+fn the_page_names_the_measurements_that_its_run_lacks() {
+    let runs = vec![run(Kind::Java, &[100.0], Ending::Steady); 2];
+    let page = report::markdown(&record("today", "site", runs));
+    assert!(page.contains("not yet measured (Java): `site-paced`,"), "{page}");
+    assert!(page.contains("not yet measured (Java-3.10): `site`,"), "{page}");
 }
 
 #[test]
@@ -213,9 +253,9 @@ fn the_benchmark_fails_if_every_run_exceeds_a_ceiling_or_is_far_from_its_goal() 
     assert_eq!(defect("3-calls", &[], [11.0, 30.0]), None);
     assert_eq!(defect("3-calls", &[], [15.0, 300.0]), Some(Defect::TooHigh(1.25)));
     assert_eq!(defect("3-closed", &[], [0.0, 1.0]), Some(Defect::TooHigh(2.0)));
-    assert_eq!(defect("site", &[100.0], [30.0, 31.0]), None);
-    assert_eq!(defect("site", &[100.0], [75.0, 80.0]), Some(Defect::TooHigh(3.0)));
-    assert_eq!(defect("site", &[], [30.0, 31.0]), Some(Defect::NoFigure));
+    assert_eq!(defect("site", &[100.0], [36.0, 37.0]), None);
+    assert_eq!(defect("site", &[100.0], [90.0, 96.0]), Some(Defect::TooHigh(3.0)));
+    assert_eq!(defect("site", &[], [36.0, 37.0]), Some(Defect::NoFigure));
     assert_eq!(defect("3-open", &[100.0], [110.0, 120.0]), None);
 }
 
@@ -258,6 +298,7 @@ fn a_run_survives_a_failed_row_and_is_published_once_that_has_been_measured() {
     report::publish(&complete, root).unwrap();
     assert_generated(root);
     let page = fs::read_to_string(root.join(report::PAGE)).unwrap();
+    assert!(!page.contains("not yet measured"));
     let (main, further) = page.split_once("## Further rows").unwrap();
     for row in rows::ROWS.iter().filter(|row| row.is_published) {
         let cell = format!("| {} |", row.title);
@@ -285,7 +326,7 @@ fn each_measurement_is_stored_before_the_next_one_begins() {
         }
         Ok(1.0)
     });
-    assert_eq!(stored, [1, 1, 2, 2]);
+    assert_eq!(stored, [1, 1, 1, 2, 2, 2]);
 }
 
 #[test]
@@ -311,7 +352,11 @@ fn another_binary_or_host_does_not_continue_a_run() {
 
 fn assert_generated(root: &Path) {
     let record = Record::load(&root.join(report::RECORD)).unwrap();
-    report::check_complete(&Plan::PUBLISHED, &record).unwrap();
+    // A measurement may be newer than the run, but the run must have finished those that it began.
+    for (row, server) in Plan::PUBLISHED.missing(&record) {
+        let has_failed = record.row(row.id).is_some_and(|row| row.failed.contains(&server));
+        assert!(record.count(row.id, server) == 0 && !has_failed, "{} is incomplete", row.id);
+    }
     for (file, generated) in [(report::PAGE, report::markdown(&record)), (report::CHART, plot::svg(&record))]
     {
         let published = fs::read_to_string(root.join(file)).unwrap();

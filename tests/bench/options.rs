@@ -27,7 +27,7 @@ With any of these, the results are only printed:
 
   rows            names of rows
   --quick         short windows and one run, to check that a row works
-  --only a,b      servers: java, oxkeeper, floor
+  --only a,b      servers: java (3.9), java-3.10, oxkeeper, floor
   --before FILE   compare with an earlier build, such as the previous release
   --runs N        runs of each server (default 2; 1 with --quick, 6 with --before)
   --perf          profile the plaintext CPU rows, and print the hot spots

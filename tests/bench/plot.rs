@@ -34,7 +34,7 @@ pub fn svg(record: &Record) -> String {
     let mut y = TOP;
     for (id, title, unit) in PAIRS {
         let Some(line) = measured.iter().find(|line| line.row.id == id) else { continue };
-        let Some(java) = line.value(Kind::Java) else { continue };
+        let Some(java) = line.value(line.java()) else { continue };
         let Some(oxkeeper) = line.value(Kind::Oxkeeper) else { continue };
         let _ = writeln!(body, "<text x=\"16\" y=\"{y}\">{title}</text>");
         let bars = [("ZooKeeper", "#9aa3ad", java, y + 9), ("Oxkeeper", "#2f7d5b", oxkeeper, y + 30)];

@@ -2,7 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * Only a complete run is published, and it replaces the whole page.
+//! * Only a complete run is published, and it replaces the whole page. If the benchmark has gained
+//!   measurements since that run, the page names them.
 //! * The page contains no host name and no local path.
 
 use std::fmt::Write as _;
@@ -15,7 +16,7 @@ use crate::plot;
 use crate::record::{Record, Run};
 use crate::results::Plan;
 use crate::rows::{Goal, MAIN_ROWS, Row};
-use crate::verdict::{JUDGED, Line, Verdict, lines};
+use crate::verdict::{Line, Verdict, lines};
 use crate::warm::Ending;
 
 pub const RECORD: &str = "tests/bench/results.json";
@@ -27,9 +28,10 @@ const INTRODUCTION: &str = "\
 
 `make bench` generates this page. The [README](README.md#what-limits-the-rows) explains what limits each row.
 
-Lower is better in every row, and the ratio is Oxkeeper divided by Java. The two runs behind each figure are in parentheses. The last
-three columns give Java / Oxkeeper. CPU seconds per million operations equal microseconds per operation. See the [method](#method) for what
-each figure means.
+Lower is better in every row, and the ratio is Oxkeeper divided by Java. The two runs behind each figure are in parentheses. Java is
+ZooKeeper 3.9, unless two releases were measured, in which case its column names the faster one. The floor is a server that only uses
+sockets and the disk. The last three columns give Java / Oxkeeper. CPU seconds per million operations equal microseconds per operation.
+See the [method](#method) for what each figure means.
 ";
 
 pub fn check_complete(plan: &Plan, record: &Record) -> io::Result<()> {
@@ -45,9 +47,14 @@ pub fn check_complete(plan: &Plan, record: &Record) -> io::Result<()> {
 pub fn publish(record: &Record, root: &Path) -> io::Result<()> {
     check_complete(&Plan::PUBLISHED, record)?;
     record.save(&root.join(RECORD))?;
+    generate(record, root)
+}
+
+/// Writes the page and the chart of a published record.
+pub fn generate(record: &Record, root: &Path) -> io::Result<()> {
     fs::write(root.join(PAGE), markdown(record))?;
     fs::write(root.join(CHART), plot::svg(record))?;
-    println!("written: {RECORD}, {PAGE}, {CHART}");
+    println!("written from {RECORD}: {PAGE}, {CHART}");
     Ok(())
 }
 
@@ -57,6 +64,7 @@ pub fn goal(row: &Row) -> String {
         Goal::Comparison => "-".into(),
         Goal::Ratio(1.0) => "≤ Java".into(),
         Goal::Ratio(goal) => format!("≤ {} × Java", (goal * 1000.0).round() / 1000.0),
+        Goal::OverFloor(goal) => format!("≤ {goal} × floor"),
         Goal::Absolute(goal) | Goal::Slowdown(goal) => format!("≤ {goal} {}", row.unit),
     }
 }
@@ -83,7 +91,21 @@ pub fn markdown(record: &Record) -> String {
     for condition in &record.conditions {
         let _ = writeln!(page, "* {condition}");
     }
-    page + "\n" + include_str!("method.md")
+    page + &later_additions(record) + "\n" + include_str!("method.md")
+}
+
+/// Lists the measurements that were added to the benchmark after the run.
+fn later_additions(record: &Record) -> String {
+    let missing = Plan::PUBLISHED.missing(record);
+    let mut text = String::new();
+    for server in Kind::ALL {
+        let own = missing.iter().filter(|(_, kind)| *kind == server);
+        let ids = own.map(|(row, _)| format!("`{}`", row.id)).collect::<Vec<_>>().join(", ");
+        if !ids.is_empty() {
+            let _ = writeln!(text, "* Added after this run, and not yet measured ({}): {ids}", server.name());
+        }
+    }
+    text
 }
 
 fn summary(lines: &[Line]) -> String {
@@ -104,6 +126,7 @@ fn results(lines: &[Line]) -> Table {
         "unit",
         "Java",
         "Oxkeeper",
+        "floor",
         "ratio",
         "goal",
         "spread",
@@ -115,12 +138,16 @@ fn results(lines: &[Line]) -> Table {
     let mut table = Table::new(&header);
     for line in lines {
         let mut cells = vec![line.row.title.to_owned(), line.row.unit.to_owned()];
-        cells.extend(JUDGED.map(|server| figure(line, server)));
-        cells.push(number(line.ratio_of(Kind::Oxkeeper)));
+        cells.extend([
+            java_figure(line),
+            figure(line, Kind::Oxkeeper),
+            figure(line, Kind::Floor),
+            ratios(line),
+        ]);
         cells.extend([goal(line.row), percent(line.spread()), line.verdict().to_string()]);
-        cells.push(pair(|server| warm_ups(line, server)));
-        cells.push(pair(|server| number(line.median_of(server, |run| run.rate))));
-        cells.push(pair(|server| number(line.latency(server).map(|[_, p99, _]| p99))));
+        cells.push(pair(line, |server| warm_ups(line, server)));
+        cells.push(pair(line, |server| number(line.median_of(server, |run| run.rate))));
+        cells.push(pair(line, |server| number(line.latency(server).map(|[_, p99, _]| p99))));
         table.push(cells);
     }
     table
@@ -133,14 +160,32 @@ fn figure(line: &Line, server: Kind) -> String {
     if runs.len() < 2 { value } else { format!("{value} ({})", runs.join("; ")) }
 }
 
+fn java_figure(line: &Line) -> String {
+    let figure = figure(line, line.java());
+    match line.java() {
+        Kind::Java310 => format!("3.10: {figure}"),
+        _ if line.value(Kind::Java310).is_some() => format!("3.9: {figure}"),
+        _ => figure,
+    }
+}
+
+/// Formats Oxkeeper's ratio to Java, followed by that to the floor.
+fn ratios(line: &Line) -> String {
+    let to_java = number(line.ratio_of(Kind::Oxkeeper));
+    match (line.value(Kind::Oxkeeper), line.value(Kind::Floor)) {
+        (Some(oxkeeper), Some(floor)) => format!("{to_java}; {} × floor", number(Some(oxkeeper / floor))),
+        _ => to_java,
+    }
+}
+
 fn warm_ups(line: &Line, server: Kind) -> String {
     let seconds: Vec<_> =
         line.runs(server).filter_map(|run| Some(run.warm_up?.seconds.to_string())).collect();
     if seconds.is_empty() { "-".into() } else { seconds.join("; ") }
 }
 
-fn pair(cell: impl Fn(Kind) -> String) -> String {
-    let cells = JUDGED.map(cell);
+fn pair(line: &Line, cell: impl Fn(Kind) -> String) -> String {
+    let cells = line.compared().map(cell);
     if cells == ["-", "-"] { "-".into() } else { cells.join(" / ") }
 }
 
@@ -186,10 +231,10 @@ fn remarks(lines: &[Line]) -> String {
             let name = server.name();
             match line.ending(server) {
                 None | Some(Ending::Steady) => {}
-                Some(Ending::Cold) if server == Kind::Java => {
-                    remark(
-                        "the warm-up reached its limit while a JVM was cold, so Java's figures are withheld",
-                    );
+                Some(Ending::Cold) if server.is_java() => {
+                    remark(&format!(
+                        "the warm-up reached its limit while a JVM was cold, so {name}'s figures are withheld"
+                    ));
                 }
                 Some(_) => remark(&format!("a warm-up ({name}) reached its limit before it was steady")),
             }

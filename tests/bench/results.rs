@@ -139,7 +139,7 @@ impl Results {
     pub fn add(&mut self, id: &str, server: Kind, measurement: &Measurement) {
         if self.take_pending(id, server) {
             let run = Run::new(server, measurement);
-            println!("  {:<9} {id:<12} {}", server.name(), describe(&run));
+            println!("  {:<9} {id:<13} {}", server.name(), describe(&run));
             self.record.add(id, run);
             self.record.dates.insert(jiff::Timestamp::now().strftime("%F").to_string());
             self.save();

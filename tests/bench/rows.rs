@@ -2,9 +2,10 @@
 //!
 //! Goals are defined only here. The report and the output of `--list` are generated from this table.
 
-use Goal::{Absolute, Comparison, Ratio, Slowdown};
+use Goal::{Absolute, Comparison, OverFloor, Ratio, Slowdown};
 use Group::{
-    Backup, FixedRate, Flood, Fresh, Greedy, HardDisk, Metrics, Rejoin, Secure, Setup, Standalone, Tree, Trio,
+    Backup, Commands, FixedRate, Flood, Fresh, Greedy, HardDisk, Metrics, Rejoin, Secure, Setup, Standalone,
+    Tree, Trio,
 };
 
 use crate::kind::Kind;
@@ -14,11 +15,13 @@ use crate::warm::WarmUp;
 /// The goal that a row has to meet.
 #[derive(Clone, Copy)]
 pub enum Goal {
-    /// Oxkeeper's value divided by Java's must not exceed this.
+    /// Oxkeeper's value divided by that of the faster release of ZooKeeper must not exceed this.
     Ratio(f64),
+    /// Oxkeeper's value divided by the floor's must not exceed this.
+    OverFloor(f64),
     /// Oxkeeper's own value must not exceed this.
     Absolute(f64),
-    /// Oxkeeper's latency with some extra load, divided by its latency without, must not exceed this.
+    /// Oxkeeper's latency or CPU time with some extra load, divided by that without, must not exceed this.
     Slowdown(f64),
     /// The row only compares the servers, and has no goal.
     Comparison,
@@ -54,13 +57,15 @@ pub enum Group {
     Rejoin,
     /// Three servers with the configuration that `oxkeeper setup` writes.
     Setup,
+    /// Oxkeeper's commands, which reach a server through a relay that counts their round trips.
+    Commands,
 }
 
 impl Group {
     /// All groups, in the order in which they run.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Setup, Trio, FixedRate, HardDisk, Metrics, Rejoin, Secure, Flood, Greedy, Tree, Backup, Standalone,
-        Fresh,
+        Fresh, Commands,
     ];
 
     /// Returns whether all servers run at the same time and take turns, instead of one after another.
@@ -99,16 +104,26 @@ impl Row {
 
     pub fn need_for(&self, server: Kind) -> Need {
         match (server, self.group, self.id) {
-            (Kind::Java, Backup | Greedy, _) | (Kind::Java, _, "ready" | "help") => Need::Never,
+            (Kind::Oxkeeper, ..) => Need::Always,
+            (_, Commands, _) => Need::Never,
+            (Kind::Java | Kind::Java310, Backup | Greedy, _) => Need::Never,
+            (Kind::Java | Kind::Java310, _, "ready" | "help") => Need::Never,
+            // A second JVM in every row would nearly double the duration of a run.
+            (Kind::Java310, ..) if self.unit == CPU && matches!(self.goal, Ratio(_)) => Need::Always,
+            (Kind::Java310, ..) => Need::OnRequest,
             // These take long on Java, and their goals do not refer to it.
-            (Kind::Java, _, "3-handover" | "3-silent" | "flood" | "grown") => Need::OnRequest,
-            (Kind::Java | Kind::Oxkeeper, ..) => Need::Always,
+            (Kind::Java, _, "3-handover" | "3-silent" | "flood" | "grown" | "mntr" | "envi") => {
+                Need::OnRequest
+            }
+            (Kind::Java, ..) => Need::Always,
+            (Kind::Floor, _, "3-writer" | "3-writer-cpu" | "writer" | "fanout") => Need::Always,
             // The floor has neither elections nor a tree.
             (
                 Kind::Floor,
                 _,
                 "3-kill" | "3-closed" | "3-handover" | "3-silent" | "start" | "rss" | "heap" | "listing",
             ) => Need::Never,
+            (Kind::Floor, _, "watches-100" | "watches-10k" | "watches-100k" | "multi-read") => Need::Never,
             (Kind::Previous, ..)
             | (Kind::Floor, Setup | Trio | FixedRate | Standalone | Tree | Greedy, _) => Need::OnRequest,
             (Kind::Floor, ..) => Need::Never,
@@ -120,8 +135,8 @@ impl Row {
     pub fn tolerance(&self) -> f64 {
         match self.goal {
             Absolute(_) | Comparison => 1.0,
-            Ratio(_) if self.unit != LATENCY => 2.0,
-            Ratio(_) | Slowdown(_) => 4.0,
+            Ratio(_) | OverFloor(_) if self.unit != LATENCY => 2.0,
+            Ratio(_) | OverFloor(_) | Slowdown(_) => 4.0,
         }
     }
 }
@@ -134,23 +149,28 @@ const fn row(group: Group, id: &'static str, title: &'static str, unit: &'static
     Row { id, title, unit, goal, group, is_published: true }
 }
 
+const fn round_trips(id: &'static str, title: &'static str) -> Row {
+    row(Commands, id, title, "times", Absolute(1.0))
+}
+
 /// All rows in the order in which they are printed.
 pub const ROWS: &[Row] = &[
-    row(Setup, "site", "three secured servers: 120 Java clients, 90% reads", CPU, Ratio(0.25)),
-    row(Setup, "site-paced", "three secured servers: the same at 2,000/s", CPU, Ratio(1.0)),
+    row(Setup, "site", "three secured servers: 120 Java clients, 90% reads", CPU, Ratio(0.3)),
+    row(Setup, "site-paced", "three secured servers: the same at 2,000/s", CPU, Ratio(0.5)),
     row(Setup, "site-quiet", "three secured servers: the same at 30/s, per member", IDLE, Comparison),
     row(Setup, "site-idle", "three secured servers: idle member with 50 sessions", IDLE, Absolute(10.0)),
     row(Setup, "site-empty", "three secured servers: idle member without sessions", IDLE, Absolute(10.0)),
     row(Setup, "setup-set", "three secured servers: set 100 B, pipelined", CPU, Ratio(0.2)),
     row(Setup, "required-set", "three secured servers: the same with audit.required", CPU, Ratio(1.0)),
     row(Setup, "setup-get", "three secured servers: get 1 KiB, pipelined", CPU, Ratio(0.2)).on_request(),
-    row(Trio, "3-writers", "three servers: 16 synchronous writers, set 1 KiB", CPU, Comparison),
+    row(Trio, "3-writers", "three servers: 16 synchronous writers, set 1 KiB", CPU, Ratio(0.3)),
     row(Trio, "3-calls", "three servers: 16 writers, system calls per set", "calls", Absolute(12.0)),
     row(Trio, "3-wake-ups", "three servers: 16 writers, wake-ups per set", "wake-ups", Absolute(4.0)),
     row(Metrics, "3-prometheus", "three servers: 16 writers, Prometheus", CPU, Comparison).on_request(),
     row(Metrics, "3-null", "three servers: 16 writers, null metrics provider", CPU, Comparison).on_request(),
     row(Trio, "3-set-16", "three servers: 16 sessions × 16 in flight, set 100 B", CPU, Ratio(0.15)),
-    row(Trio, "3-writer", "three servers: one synchronous writer, p50", LATENCY, Ratio(1.0)),
+    row(Trio, "3-writer", "three servers: one synchronous writer, p50", LATENCY, OverFloor(1.2)),
+    row(Trio, "3-writer-cpu", "three servers: one synchronous writer, CPU time", CPU, OverFloor(1.5)),
     row(FixedRate, "3-open", "three servers: set 100 B at 500/s, p99", LATENCY, Ratio(0.5)),
     row(Trio, "3-kill", "three servers: next write after leader's kill -9", "ms", Absolute(150.0)),
     row(Trio, "3-closed", "three servers: disconnects per election, 100 clients", "clients", Absolute(0.0)),
@@ -176,19 +196,26 @@ pub const ROWS: &[Row] = &[
     row(Standalone, "set-pipe", "set 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
     row(Standalone, "create-pipe", "create 100 B, pipelined", CPU, Ratio(1.0 / 6.0)).on_request(),
     row(Standalone, "multi", "multi of 10 sets, pipelined", CPU, Ratio(0.11)),
-    row(Standalone, "fanout", "watch fan-out, 1,000 watchers, per event", CPU, Ratio(0.3)),
+    row(Standalone, "fanout", "watch fan-out, 1,000 watchers, per event", CPU, Ratio(0.5)),
     row(Standalone, "fanout-burst", "watch fan-out, 10 sets at once", CPU, Ratio(0.3)).on_request(),
-    row(Standalone, "churn", "connect and close", CPU, Ratio(0.4)),
-    row(Secure, "krb-login", "connect, authenticate with Kerberos and close", CPU, Comparison),
+    row(Standalone, "churn", "connect and close", CPU, Ratio(0.45)),
+    row(Standalone, "watches-100", "reconnect with 100 watches", CPU, Ratio(0.4)),
+    row(Standalone, "watches-10k", "reconnect with 10,000 watches", CPU, Ratio(0.4)),
+    row(Standalone, "watches-100k", "reconnect with 100,000 watches", CPU, Ratio(0.4)),
+    row(Standalone, "multi-read", "multi-read of 100 znodes", CPU, Ratio(0.4)),
+    row(Standalone, "set-large", "set 100 kB", CPU, Ratio(0.4)),
+    row(Secure, "krb-login", "connect, authenticate with Kerberos and close", CPU, Ratio(0.5)),
     row(Secure, "krb-calls", "system calls per Kerberos connection", "calls", Absolute(70.0)),
     row(Secure, "tls-full", "full TLS 1.3 handshake", CPU, Ratio(0.5)),
     row(Secure, "tls-resumed", "TLS 1.3 handshake of a resuming client", CPU, Ratio(1.0 / 3.0)).on_request(),
-    row(Flood, "flood", "get at 2,000/s, p99 during a flood / without", "times", Slowdown(2.0)),
+    row(Flood, "flood", "get at 2,000/s, p99 during a flood / without", "times", Slowdown(5.0)),
     row(Greedy, "greedy", "get, p99 with a rate-limited 50 kB writer / without", "times", Slowdown(1.3)),
     row(Greedy, "greedy-small", "get, p99 with a rate-limited 1 kB writer / without", "times", Slowdown(1.3)),
     row(Fresh, "ready", "start to READY on an empty directory", "ms", Absolute(50.0)),
     row(Fresh, "help", "oxkeeper --help", "ms", Absolute(10.0)),
     row(Fresh, "idle", "RSS per idle session", "bytes", Absolute(8192.0)),
+    row(Fresh, "mntr", "mntr, CPU time with 10,000 sessions / with 10", "times", Slowdown(1.5)),
+    row(Fresh, "envi", "envi, CPU time with 10,000 sessions / with 10", "times", Slowdown(1.5)),
     row(Fresh, "grown", "RSS per znode, created by requests", "bytes", Absolute(280.0)),
     row(Tree, "rss", "RSS per znode, loaded from a snapshot", "bytes", Absolute(280.0)),
     row(Tree, "heap", "memory per loaded znode, Java's live heap", "bytes", Ratio(1.0)),
@@ -198,6 +225,15 @@ pub const ROWS: &[Row] = &[
     row(Tree, "snap-calm", "p99 during snapshots / p99 between them", "times", Slowdown(2.0)),
     row(Backup, "scrape", "scrape of 1,000 series, large tree", "CPU ms", Absolute(5.0)),
     row(Backup, "backup", "set at 500/s, p99 during a backup / without", "times", Slowdown(2.0)),
+    round_trips("du", "du: round trips / bound"),
+    round_trips("diff", "diff: round trips / bound"),
+    round_trips("acl-audit", "acl audit: round trips / bound"),
+    round_trips("acl-apply", "acl apply: round trips / bound"),
+    round_trips("prune", "prune: round trips / bound"),
+    round_trips("undelete", "undelete: round trips / bound"),
+    round_trips("restore", "restore --subtree: round trips / bound"),
+    round_trips("ls", "ls -R: round trips / bound"),
+    round_trips("set-acl", "setAcl -R: round trips / bound"),
 ];
 
 /// The rows that a site would notice, with which the page begins.

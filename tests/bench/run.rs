@@ -27,6 +27,7 @@ mod procfs;
 mod record;
 mod report;
 mod results;
+mod round_trips;
 mod rows;
 mod scenes;
 mod scrape;
@@ -96,7 +97,7 @@ fn main() -> ExitCode {
             Ok(())
         }
         list if list.contains(&"--report") => {
-            Record::load(&root().join(report::RECORD)).and_then(|record| report::publish(&record, root()))
+            Record::load(&root().join(report::RECORD)).and_then(|record| report::generate(&record, root()))
         }
         list if list.contains(&"--help") => {
             print!("{HELP}");
@@ -123,7 +124,7 @@ fn root() -> &'static Path {
 fn list_rows() {
     for row in ROWS {
         let remark = if row.is_published { "" } else { " (on request)" };
-        println!("{:<12} {:<62} {:<12} {}{remark}", row.id, row.title, row.unit, report::goal(row));
+        println!("{:<13} {:<62} {:<12} {}{remark}", row.id, row.title, row.unit, report::goal(row));
     }
 }
 

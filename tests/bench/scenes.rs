@@ -4,8 +4,9 @@
 //!
 //! * Every workload removes the znodes that it created, so that no row is slowed down by an earlier one.
 
-use std::io;
+use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::thread;
 use std::time::Duration;
 
 use crate::crowd;
@@ -31,8 +32,17 @@ const PIPELINED: Shape = Shape { threads: CONNS, conns: 1, block: 100, ahead: 2 
 /// from idle does not dominate the server's own cost.
 const DEPTH_1: Shape = Shape { threads: 1, conns: 32, block: 1, ahead: 1 };
 
+/// One request in flight on each of four connections, which have a thread each.
+const SYNCHRONOUS: Shape = Shape { block: 1, ahead: 1, ..PIPELINED };
+
 /// The number of children in the large listing.
 const LISTED: usize = 10_000;
+
+/// The watches in one `setWatches`. ZooKeeper's Java client sends at most 128 KiB in each.
+const WATCHES_PER_REQUEST: usize = 2500;
+
+/// The pause after each large set. At full speed, one warm-up could fill the disk with logs.
+const LARGE_SET_PAUSE: Duration = Duration::from_millis(1);
 
 /// The durations and sizes of the workloads.
 #[derive(Clone, Copy)]
@@ -49,7 +59,7 @@ pub struct Scale {
     pub hard_disk: Duration,
     /// Time for which the flushes of idle members are counted.
     pub idle_disk: Duration,
-    /// Number of sessions in the idle row.
+    /// Number of sessions in the rows with idle sessions.
     pub idle: usize,
     /// Number of leaves in the large tree.
     pub leaves: u64,
@@ -102,6 +112,7 @@ fn times_for(id: &str, server: &RunningServer, times: Times) -> Times {
     match id {
         "get" | "get-pipe" => server.warm_ups.begin(op::GET, times),
         "writer" | "set-pipe" => server.warm_ups.begin(op::SET, times),
+        "watches-100" | "watches-10k" | "watches-100k" => server.warm_ups.begin(op::SET_WATCHES, times),
         _ => times,
     }
 }
@@ -148,6 +159,11 @@ pub fn main_row(id: &str, server: &RunningServer, times: Times) -> io::Result<Me
         }
         (_, Some((shape, template))) => load::run(&[addr], &[pid], shape, times, template),
         ("listing", _) => large_listing(addr, pid, times),
+        ("watches-100", _) => reconnects(addr, pid, 100, times),
+        ("watches-10k", _) => reconnects(addr, pid, 10_000, times),
+        ("watches-100k", _) => reconnects(addr, pid, 100_000, times),
+        ("multi-read", _) => multi_reads(addr, pid, times),
+        ("set-large", _) => large_sets(server, times),
         ("fanout", _) => crowd::fan_out(addr, pid, "/bench/watched", 1, times),
         ("fanout-burst", _) => crowd::fan_out(addr, pid, "/bench/watched", 10, times),
         ("churn", _) => crowd::churn(addr, pid, times),
@@ -156,18 +172,76 @@ pub fn main_row(id: &str, server: &RunningServer, times: Times) -> io::Result<Me
     outcome.map(Measurement::from)
 }
 
+/// The parent of the znodes that exist for only one row.
+const PARENT: &str = "/bench/listing";
+
+/// Calls `load` with the paths of `count` children of [`PARENT`], each of which contains `data`.
+fn with_children(
+    addr: SocketAddr,
+    count: usize,
+    data: &[u8],
+    load: impl FnOnce(&[String]) -> io::Result<load::Outcome>,
+) -> io::Result<load::Outcome> {
+    let children = (0..count).map(|i| format!("{PARENT}/{}", child_name(i)));
+    let paths: Vec<_> = std::iter::once(PARENT.to_owned()).chain(children).collect();
+    session::bulk(addr, paths.iter().map(|path| wire::create(path, data)), &[])?;
+    let outcome = load(&paths[1..])?;
+    session::bulk(addr, paths.iter().rev().map(|path| wire::delete(path)), &[])?;
+    Ok(outcome)
+}
+
 /// Uses `getChildren2`, because ZooKeeper caches the encoded reply only for that request.
 fn large_listing(addr: SocketAddr, pid: u32, times: Times) -> io::Result<load::Outcome> {
-    const PARENT: &str = "/bench/listing";
-    let children = (0..LISTED).map(|i| format!("{PARENT}/{}", child_name(i)));
-    let paths = std::iter::once(PARENT.to_owned()).chain(children);
-    session::bulk(addr, paths.clone().map(|path| wire::create(&path, b"")), &[])?;
     let least = 4 + LISTED * (4 + child_name(0).len()) + STAT;
-    let outcome = load::run(&[addr], &[pid], Shape { block: 1, ahead: 1, ..PIPELINED }, times, |_| {
-        Template::fixed(wire::read(op::CHILDREN2, PARENT, false), least)
-    })?;
-    session::bulk(addr, paths.rev().map(|path| wire::delete(&path)), &[])?;
-    Ok(outcome)
+    with_children(addr, LISTED, b"", |_| {
+        load::run(&[addr], &[pid], SYNCHRONOUS, times, |_| {
+            Template::fixed(wire::read(op::CHILDREN2, PARENT, false), least)
+        })
+    })
+}
+
+/// Repeatedly closes a connection, which removes its watches, and sets them again on a new one.
+fn reconnects(addr: SocketAddr, pid: u32, watches: usize, times: Times) -> io::Result<load::Outcome> {
+    with_children(addr, watches, b"", |paths| {
+        let requests: Vec<_> = paths.chunks(WATCHES_PER_REQUEST).map(wire::set_watches).collect();
+        let block = requests.concat();
+        let mut session = Session::open(addr)?;
+        let outcome = load::repeat_serially(pid, times, || {
+            session.reconnect()?;
+            session.stream.write_all(&block)?;
+            requests.iter().try_for_each(|_| session.next_reply()?.check(wire::XID_SET_WATCHES, 0))
+        })?;
+        session.close()?;
+        Ok(outcome)
+    })
+}
+
+/// Each session reads 100 znodes of its own.
+fn multi_reads(addr: SocketAddr, pid: u32, times: Times) -> io::Result<load::Outcome> {
+    const READS: usize = 100;
+    let data = [b'r'; 100];
+    let least = READS * (9 + 4 + data.len() + STAT) + 9;
+    with_children(addr, CONNS * READS, &data, |paths| {
+        load::run(&[addr], &[pid], SYNCHRONOUS, times, |n| {
+            Template::fixed(wire::multi_get(&paths[n * READS..][..READS]), least)
+        })
+    })
+}
+
+fn large_sets(server: &RunningServer, times: Times) -> io::Result<load::Outcome> {
+    // The large sets alone are too few to make a JVM compile its code soon.
+    let first = warm_up(server, "writer", times)?;
+    with_children(server.addr, 1, b"", |paths| {
+        let set = wire::set(&paths[0], &vec![b'l'; 100_000]);
+        let mut session = Session::open(server.addr)?;
+        let mut outcome = load::repeat_serially(server.pid(), times.continued(), || {
+            thread::sleep(LARGE_SET_PAUSE);
+            session.expect(&set, &[]).map(drop)
+        })?;
+        session.close()?;
+        outcome.series.warm_up = first.followed_by(outcome.series.warm_up);
+        Ok(outcome)
+    })
 }
 
 /// Deletes the znodes that a create row made. `counts` has one entry per connection.
@@ -195,7 +269,7 @@ pub fn grow(addr: SocketAddr, leaves: u64, data: &[u8]) -> io::Result<()> {
 }
 
 fn in_parallel(hands: usize, work: impl Fn(usize) -> io::Result<u64> + Sync) -> io::Result<()> {
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         let work = &work;
         let all: Vec<_> = (0..hands).map(|n| scope.spawn(move || work(n))).collect();
         for hand in all {

@@ -16,13 +16,13 @@ use std::time::{Duration, Instant};
 
 pub use crate::kind::Kind;
 use crate::support::launcher::{Launcher, Purpose};
-use crate::support::{fourlw, ports};
+use crate::support::{cache, fourlw, ports};
 use crate::warm::History;
 
 /// The locations of the server programs and their data.
 #[derive(Clone)]
 pub struct Programs {
-    /// Class path of the Java server.
+    /// Class path of [`Kind::Java`], and of the Java clients of all servers.
     pub class_path: String,
     /// Name and version of the Java server, for the report.
     pub java_version: String,
@@ -35,6 +35,9 @@ pub struct Programs {
     /// Whether `--perf` was given.
     pub is_profiled: bool,
 }
+
+/// The release of [`Kind::Java310`].
+pub const JAVA_310: &str = "3.10.0";
 
 /// JVM options. The heap is larger than any row needs, and everything else keeps its default.
 pub const JVM: &[&str] = &["-Xmx3g"];
@@ -58,6 +61,16 @@ impl Programs {
     /// Returns the Oxkeeper binary to run for `kind`.
     pub fn binary(&self, kind: Kind) -> &Path {
         self.previous.as_ref().filter(|_| kind == Kind::Previous).unwrap_or(&self.oxkeeper)
+    }
+
+    /// Returns the class path of a release of ZooKeeper.
+    fn jars(&self, kind: Kind) -> io::Result<String> {
+        if kind == Kind::Java {
+            return Ok(self.class_path.clone());
+        }
+        let dir =
+            cache::jars(&format!("zookeeper-{JAVA_310}")).map_err(|e| io::Error::other(e.to_string()))?;
+        Ok(format!("{}/*", dir.display()))
     }
 
     /// Locates the Java server, preferring the cache that `packaging/setup.sh` fills over Debian's package.
@@ -183,11 +196,11 @@ pub fn command(
     jvm: &[String],
 ) -> io::Result<Command> {
     Ok(match kind {
-        Kind::Java => {
+        Kind::Java | Kind::Java310 => {
             fs::write(dir.join("log4j.properties"), LOG4J)?;
             fs::write(dir.join("logback.xml"), LOGBACK)?;
             let mut c = Command::new("java");
-            c.args(JVM).args(jvm).arg("-cp").arg(format!("{}:{}", dir.display(), programs.class_path));
+            c.args(JVM).args(jvm).arg("-cp").arg(format!("{}:{}", dir.display(), programs.jars(kind)?));
             c.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
             c
         }

@@ -4,10 +4,10 @@
 //! instead of hanging the benchmark.
 
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::wire::{self, Replies, op};
+use crate::wire::{self, Replies, Reply, op};
 
 /// How long the generator waits for any one reply.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,6 +21,8 @@ pub struct Session {
     pub stream: TcpStream,
     /// Splits the received bytes into frames.
     pub replies: Replies,
+    id: [u8; 8],
+    password: [u8; 16],
 }
 
 impl Session {
@@ -36,23 +38,37 @@ impl Session {
 
     /// Opens a new session with the given timeout on an existing connection.
     pub fn begin(stream: TcpStream, buffer: usize, timeout_ms: i32) -> io::Result<Self> {
-        stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
-        let mut session = Self { stream, replies: Replies::with_capacity(buffer) };
-        session.stream.write_all(&wire::connect(timeout_ms))?;
+        let mut session =
+            Self { stream, replies: Replies::with_capacity(buffer), id: [0; 8], password: [0; 16] };
+        session.handshake(timeout_ms)?;
+        Ok(session)
+    }
+
+    /// Closes the connection, and resumes the session on a new one. All replies must have been read.
+    pub fn reconnect(&mut self) -> io::Result<()> {
+        let addr = self.stream.peer_addr()?;
+        self.stream.shutdown(Shutdown::Both)?;
+        self.stream = TcpStream::connect(addr)?;
+        self.handshake(SESSION_MS)
+    }
+
+    fn handshake(&mut self, timeout_ms: i32) -> io::Result<()> {
+        self.stream.set_nodelay(true)?;
+        self.stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+        self.stream.write_all(&wire::reconnect(timeout_ms, self.id, self.password))?;
         loop {
-            if let Some(frame) = session.replies.frame() {
+            if let Some(frame) = self.replies.frame() {
                 // The session id follows the protocol version and the timeout. An id of 0 means that the
                 // session was refused.
-                let id = frame.get(8..16).unwrap_or_default();
-                if id.iter().all(|b| *b == 0) {
+                self.id = frame.get(8..16).and_then(|id| id.try_into().ok()).unwrap_or_default();
+                self.password = frame.get(20..36).and_then(|bytes| bytes.try_into().ok()).unwrap_or_default();
+                if self.id == [0; 8] {
                     return Err(io::Error::other("the server refused the session"));
                 }
-                break;
+                return Ok(());
             }
-            session.replies.fill(&mut session.stream)?;
+            self.replies.fill(&mut self.stream)?;
         }
-        Ok(session)
     }
 
     /// Sends one frame and waits for the next reply that is not an event.
@@ -60,10 +76,18 @@ impl Session {
     pub fn call(&mut self, frame: &[u8]) -> io::Result<i32> {
         self.stream.write_all(frame)?;
         loop {
-            while let Some(reply) = self.replies.next() {
-                if reply.xid != wire::XID_EVENT {
-                    return Ok(reply.err);
-                }
+            let reply = self.next_reply()?;
+            if reply.xid != wire::XID_EVENT {
+                return Ok(reply.err);
+            }
+        }
+    }
+
+    /// Waits for the next reply or event.
+    pub fn next_reply(&mut self) -> io::Result<Reply> {
+        loop {
+            if let Some(reply) = self.replies.next() {
+                return Ok(reply);
             }
             self.replies.fill(&mut self.stream)?;
         }

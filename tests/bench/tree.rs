@@ -200,7 +200,7 @@ impl Memory {
     }
 
     fn with_resident(server: &RunningServer, resident: u64) -> io::Result<Self> {
-        let live = if server.kind == Kind::Java { live_heap(server.pid())? } else { resident };
+        let live = if server.kind.is_java() { live_heap(server.pid())? } else { resident };
         Ok(Self { resident, live })
     }
 

@@ -24,9 +24,6 @@ use crate::stats::Histogram;
 use crate::warm::WarmUp;
 use crate::wire::{self, op};
 
-/// The servers that speak ZooKeeper's protocol.
-pub const SERVERS: [Kind; 4] = [Kind::Java, Kind::Oxkeeper, Kind::Previous, Kind::Floor];
-
 /// Number of turns per server in one run.
 pub const TURNS: u32 = 3;
 /// Unmeasured load at the start of each turn.
@@ -100,7 +97,7 @@ pub fn start_all<S>(
     mut start: impl FnMut(Kind) -> io::Result<S>,
 ) -> io::Result<Vec<(Kind, S)>> {
     let mut running = Vec::new();
-    for kind in SERVERS {
+    for kind in Kind::ALL {
         let pending = results.pending(group, kind);
         if !pending.is_empty() {
             running.push((kind, start(kind).inspect_err(|e| results.fail(&pending, kind, e))?));

@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * A verdict depends only on the record and on the goals in `ROWS`.
-//! * If a JVM was still cold when a run on Java was measured, none of Java's figures for that row is used.
+//! * If a JVM was still cold when a run on Java was measured, none of that release's figures for the row is used.
 
 use std::fmt;
 
@@ -12,9 +12,6 @@ use crate::record::{Record, RowRecord, Run};
 use crate::rows::{Goal, ROWS, Row};
 use crate::stats::{LEAST_SLOWDOWN, median, spread};
 use crate::warm::Ending;
-
-/// The servers that a verdict can depend on.
-pub const JUDGED: [Kind; 2] = [Kind::Java, Kind::Oxkeeper];
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Verdict {
@@ -67,7 +64,7 @@ impl Line<'_> {
 
     /// Returns the runs on `server` that may be shown.
     pub fn runs(&self, server: Kind) -> impl Iterator<Item = &Run> {
-        let is_cold = server == Kind::Java && self.ending(server) == Some(Ending::Cold);
+        let is_cold = server.is_java() && self.ending(server) == Some(Ending::Cold);
         self.record.runs_on(server).filter(move |_| !is_cold)
     }
 
@@ -97,13 +94,24 @@ impl Line<'_> {
         Some([p50?, p99?, p999?])
     }
 
+    /// Returns the release of ZooKeeper with the lower value.
+    pub fn java(&self) -> Kind {
+        let values = Kind::JAVA.into_iter().filter_map(|release| Some((release, self.value(release)?)));
+        values.min_by(|a, b| a.1.total_cmp(&b.1)).map_or(Kind::Java, |(release, _)| release)
+    }
+
+    /// Returns the servers that the page shows side by side.
+    pub fn compared(&self) -> [Kind; 2] {
+        [self.java(), Kind::Oxkeeper]
+    }
+
     /// Returns the value of `server` divided by Java's. A slowdown has no ratio, because each server's is
     /// relative to a different baseline.
     pub fn ratio_of(&self, server: Kind) -> Option<f64> {
         if matches!(self.row.goal, Goal::Slowdown(_)) {
             return None;
         }
-        Some(self.value(server)? / self.value(Kind::Java)?).filter(|ratio| ratio.is_finite())
+        Some(self.value(server)? / self.value(self.java())?).filter(|ratio| ratio.is_finite())
     }
 
     pub fn spread_of(&self, server: Kind) -> Option<f64> {
@@ -112,8 +120,12 @@ impl Line<'_> {
 
     /// Returns the servers whose figures the goal refers to.
     fn judged(&self) -> impl Iterator<Item = Kind> {
-        let is_ratio = matches!(self.row.goal, Goal::Ratio(_) | Goal::Comparison);
-        JUDGED.into_iter().filter(move |server| is_ratio || *server == Kind::Oxkeeper)
+        let baseline = match self.row.goal {
+            Goal::Ratio(_) | Goal::Comparison => Some(self.java()),
+            Goal::OverFloor(_) => Some(Kind::Floor),
+            Goal::Absolute(_) | Goal::Slowdown(_) => None,
+        };
+        baseline.into_iter().chain([Kind::Oxkeeper])
     }
 
     /// Returns the largest spread among the judged servers, or `None` if one of them has a single value.
@@ -125,7 +137,8 @@ impl Line<'_> {
     fn excess(&self, value: Option<f64>) -> Option<f64> {
         match self.row.goal {
             Goal::Comparison => None,
-            Goal::Ratio(goal) => Some(value? / self.value(Kind::Java)? / goal),
+            Goal::Ratio(goal) => Some(value? / self.value(self.java())? / goal),
+            Goal::OverFloor(goal) => Some(value? / self.value(Kind::Floor)? / goal),
             // A goal of zero cannot be a divisor, so 1 is added. A single higher value misses that goal.
             Goal::Absolute(0.0) => Some(1.0 + self.values(Kind::Oxkeeper).into_iter().reduce(f64::max)?),
             Goal::Absolute(goal) | Goal::Slowdown(goal) => Some(value? / goal),
@@ -153,8 +166,11 @@ impl Line<'_> {
         let is_noisy = !is_exact && self.spread().is_none_or(|spread| spread > margin.min(1.0));
         // The windows of one process agree far better than two processes do, above all for a JVM.
         let is_unrepeated = self.judged().any(|server| self.runs(server).count() < 2);
-        let is_unsteady = self.judged().any(|server| self.ending(server) > Some(Ending::Steady));
-        let has_failed = self.judged().any(|server| self.record.failed.contains(&server));
+        // The slower release of ZooKeeper might have been the faster one without its trouble.
+        let releases = Kind::JAVA.into_iter().filter(|_| matches!(self.row.goal, Goal::Ratio(_)));
+        let involved: Vec<_> = self.judged().chain(releases).collect();
+        let is_unsteady = involved.iter().any(|server| self.ending(*server) > Some(Ending::Steady));
+        let has_failed = involved.iter().any(|server| self.record.failed.contains(server));
         let has_disturbed_baseline = matches!(self.row.goal, Goal::Slowdown(_))
             && self.value(Kind::Oxkeeper).is_some_and(|slowdown| slowdown < LEAST_SLOWDOWN);
         if is_noisy || is_unrepeated || is_unsteady || has_failed || has_disturbed_baseline {
@@ -168,7 +184,9 @@ impl Line<'_> {
 
     /// Returns whether Oxkeeper's throughput is below Java's by more than the spread.
     pub fn is_slower_than_java(&self) -> bool {
-        let [Some(java), Some(oxkeeper)] = JUDGED.map(|server| self.median_of(server, |run| run.rate)) else {
+        let [Some(java), Some(oxkeeper)] =
+            self.compared().map(|server| self.median_of(server, |run| run.rate))
+        else {
             return false;
         };
         oxkeeper < java * (1.0 - self.spread().unwrap_or(0.0))

@@ -114,6 +114,13 @@ pub struct WarmUp {
     pub ending: Ending,
 }
 
+impl WarmUp {
+    /// Returns the sum of this warm-up and a `later` one.
+    pub fn followed_by(self, later: Self) -> Self {
+        Self { seconds: self.seconds + later.seconds, ending: self.ending.max(later.ending) }
+    }
+}
+
 /// Whether a window belongs to the warm-up or to the result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Phase {

@@ -56,7 +56,7 @@ pub const XID_EVENT: i32 = -1;
 const XID_PING: i32 = -2;
 
 /// The xid of `setWatches`.
-const XID_SET_WATCHES: i32 = -8;
+pub const XID_SET_WATCHES: i32 = -8;
 
 /// The largest reply the generator accepts, in bytes.
 const MAX_REPLY: usize = 4 << 20;
@@ -192,6 +192,16 @@ pub fn multi_set(paths: &[String], data: &[u8]) -> Vec<u8> {
         for path in paths {
             o.int(op::SET).bool(false).int(-1);
             o.buf(path.as_bytes()).buf(data).int(-1);
+        }
+        o.int(-1).bool(true).int(-1);
+    })
+}
+
+/// `multiRead` of one `getData` per path.
+pub fn multi_get(paths: &[String]) -> Vec<u8> {
+    request(0, op::MULTI_READ, |o| {
+        for path in paths {
+            o.int(op::GET).bool(false).int(-1).buf(path.as_bytes()).bool(false);
         }
         o.int(-1).bool(true).int(-1);
     })

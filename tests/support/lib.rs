@@ -33,6 +33,7 @@ pub mod raw_client;
 pub mod readiness;
 pub mod repository;
 pub mod rng;
+pub mod round_trips;
 pub mod secrets;
 pub mod server;
 pub mod size;

@@ -60,7 +60,7 @@ pub fn run(
     results.measure("tls-resumed", kind, || {
         let client = tls::Client::new(&secure_env.certificate, true)?;
         client.prime(secure)?;
-        repeat(&pids, times, || client.handshake(secure, kind != Kind::Java))
+        repeat(&pids, times, || client.handshake(secure, !kind.is_java()))
     })
 }
 

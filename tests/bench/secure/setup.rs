@@ -77,7 +77,7 @@ pub fn run(
         let client = JavaClient::start(programs, kind, secure_env, &files.conf.join("ca.pem"), addresses)?;
         site_rows(&client, &trio.pids(), kind, times, results)?;
     }
-    if kind == Kind::Java {
+    if kind.is_java() {
         // ZooKeeper ignores `audit.required`, so one measurement serves both rows.
         results.measure_all(["setup-set", "required-set"], kind, || {
             sets(&ensemble).map(|cpu| [cpu.clone(), cpu])

@@ -49,7 +49,7 @@ pub fn run(programs: &Programs, kind: Kind, times: Times, results: &mut Results)
             Ok(sets(&trio, SHALLOW, times, set)?.into())
         })
     })?;
-    results.measure("3-writer", kind, || single_writer(&trio, times))?;
+    results.measure_all(["3-writer", "3-writer-cpu"], kind, || single_writer(&trio, times))?;
     results.measure_all(["3-kill", "3-closed"], kind, || moves::kills(&mut trio, times))?;
     results.measure_all(["3-handover"], kind, || moves::hand_overs(&mut trio, times))?;
     results.measure_all(["3-silent"], kind, || moves::silences(&mut trio, times))
@@ -138,11 +138,12 @@ fn warm_follower(trio: &Trio, times: Times) -> io::Result<Target> {
     Ok(Target { addr: trio.follower()?, pids: trio.pids(), warm_up })
 }
 
-fn single_writer(trio: &Trio, times: Times) -> io::Result<Measurement> {
+/// Returns the median latency and the CPU time.
+fn single_writer(trio: &Trio, times: Times) -> io::Result<[Measurement; 2]> {
     let Target { addr, pids, warm_up: first } = warm_follower(trio, times)?;
     let _alone = RealtimeGuard::acquire(&pids);
     let outcome = load::run(&[addr], &pids, SINGLE_WRITER, times.continued(), set)?;
-    let second = outcome.series.warm_up;
-    let warm_up = WarmUp { seconds: first.seconds + second.seconds, ending: first.ending.max(second.ending) };
-    Ok(Measurement { warm_up: Some(warm_up), ..Measurement::from(outcome).with_median_latency() })
+    let warm_up = Some(first.followed_by(outcome.series.warm_up));
+    let cpu = Measurement { warm_up, ..outcome.into() };
+    Ok([cpu.clone().with_median_latency(), cpu])
 }

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::members::Trio;
-use crate::kind::Kind;
 use crate::rows::Measurement;
 use crate::session::{SESSION_MS, Session};
 use crate::warm::Times;
@@ -40,7 +39,7 @@ fn repeat<const N: usize>(
 ) -> io::Result<[Measurement; N]> {
     let warm_up = Some(super::warm_up(trio, times)?);
     let mut calls = vec![once(trio)?];
-    while trio.kind != Kind::Java && calls.len() < count {
+    while !trio.kind.is_java() && calls.len() < count {
         super::warm_up(trio, Times { warm_up_limit: LOAD_BETWEEN, window: LOAD_BETWEEN, ..times })?;
         calls.push(once(trio)?);
     }

@@ -16,12 +16,12 @@ use oxkeeper_core::proto::OpCode;
 const SILENCE: Duration = Duration::from_millis(30);
 
 /// The requests that a client has sent without waiting for a reply.
-pub(super) struct Round {
+pub struct Round {
     frames: Vec<Vec<u8>>,
 }
 
 impl Round {
-    pub(super) fn contains(&self, op: OpCode) -> bool {
+    pub fn contains(&self, op: OpCode) -> bool {
         // The opcode follows the length and the xid.
         self.frames.iter().any(|frame| frame[8..12] == op.number().to_be_bytes())
     }
@@ -29,7 +29,7 @@ impl Round {
 
 /// What happens to the requests of a round.
 #[derive(PartialEq)]
-pub(super) enum Fate {
+pub enum Fate {
     Answered,
     /// The server executes them, but the connection is closed instead of the replies.
     Unanswered,
@@ -37,7 +37,7 @@ pub(super) enum Fate {
 
 /// Calls `client` with the address of a relay to `server`. Returns its result and the number of rounds, without those
 /// that only open or close the session. `before_round` is called before the server receives each counted round.
-pub(super) fn count_rounds<T>(
+pub fn count_rounds<T>(
     server: &str,
     mut before_round: impl FnMut(&Round) -> Fate + Send,
     client: impl FnOnce(&str) -> T,

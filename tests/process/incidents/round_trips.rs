@@ -1,0 +1,116 @@
+//! Tests that the commands which walk or change a tree send their requests in windows, and that an error inside a
+//! window does no harm.
+
+use oxkeeper_core::proto::OpCode;
+use oxkeeper_core::types::perms;
+
+use crate::support::ox;
+use crate::support::round_trips::{
+    Fate, NO_WRITE, Round, Site, WINDOW, chains, count_every_command, create, deep_tree, mixed_tree,
+    wide_tree,
+};
+
+/// Round trips that do not depend on the tree, such as a `sync` or the check that the root exists.
+const FIXED_ROUNDS: usize = 8;
+
+fn start(descendants: Vec<String>) -> Site {
+    Site::start(ox::binary(), descendants)
+}
+
+fn assert_every_command_uses_windows(descendants: Vec<String>) {
+    for count in count_every_command(ox::binary(), descendants) {
+        assert!(count.rounds <= count.bound + FIXED_ROUNDS, "too many round trips: {count:?}");
+    }
+}
+
+#[test]
+fn a_wide_tree_needs_few_round_trips() {
+    assert_every_command_uses_windows(wide_tree());
+}
+
+#[test]
+fn a_deep_tree_needs_few_round_trips() {
+    assert_every_command_uses_windows(deep_tree());
+}
+
+#[test]
+fn a_mixed_tree_needs_few_round_trips() {
+    assert_every_command_uses_windows(mixed_tree());
+}
+
+#[test]
+fn ls_prints_everything_before_an_unreadable_znode_and_nothing_after_it() {
+    let site = start(chains("app", 3, 2));
+    site.set_acl("/t/app001", perms::CREATE);
+    let output = site.run("shell --server RELAY ls -R /t", 1);
+    let listed: Vec<_> = output.lines().filter(|line| line.starts_with("/t")).collect();
+    assert_eq!(listed, ["/t", "/t/app000", "/t/app001", "/t/app002", "/t/app000/n"]);
+}
+
+#[test]
+fn set_acl_changes_nothing_beyond_a_znode_that_it_cannot_list() {
+    let site = start(chains("app", 4, 2));
+    // The first of these becomes readable through its new ACL, but the second refuses it.
+    site.set_acl("/t/app000", perms::ADMIN);
+    site.set_acl("/t/app002", perms::CREATE);
+    let output = site.run("shell --server RELAY setAcl -R /t world:anyone:cdra", 1);
+    assert!(output.contains("NoAuth for /t/app002"), "{output}");
+    let changed = ["/t", "/t/app000", "/t/app000/n", "/t/app001", "/t/app001/n", "/t/app003"];
+    assert_eq!(site.paths_with(NO_WRITE), changed.into());
+}
+
+#[test]
+fn set_acl_stops_when_the_new_acl_denies_listing() {
+    let site = start(chains("app", 2, 2));
+    site.run("shell --server RELAY setAcl -R /t world:anyone:a", 1);
+    assert_eq!(site.paths_with(perms::ADMIN), ["/t"].into());
+    site.set_acl("/t", perms::READ);
+    site.run("shell --server RELAY setAcl -R /t world:anyone:a", 1);
+    assert_eq!(site.paths_with(perms::ADMIN), ["/t/app000", "/t/app001"].into());
+}
+
+#[test]
+fn set_acl_finds_children_that_are_created_just_before_their_parent_is_changed() {
+    let mut site = start(chains("app", 2, 2));
+    let late = ["/t/app001/late", "/t/app001/late/n"];
+    let zk = &site.zk;
+    let mut changing_rounds = 0;
+    site.run_with("shell --server RELAY setAcl -R /t world:anyone:cdra", 0, |round| {
+        changing_rounds += usize::from(round.contains(OpCode::SetAcl));
+        // The first such round changes only the root.
+        if changing_rounds == 2 && round.contains(OpCode::SetAcl) {
+            zk.wait(zk.client().multi(&late.map(create))).unwrap();
+        }
+        Fate::Answered
+    });
+    site.paths.extend(late.map(str::to_owned));
+    assert_eq!(site.paths_with(NO_WRITE).len(), site.paths.len());
+}
+
+#[test]
+fn acls_whose_replies_were_lost_are_counted_and_can_be_undone() {
+    let site = start(chains("leaf", 100, 1));
+    site.write_acl_plan();
+    let lose_changes =
+        |round: &Round| if round.contains(OpCode::SetAcl) { Fate::Unanswered } else { Fate::Answered };
+    let (output, _) = site.run_with("acl apply plan --undo undo --server RELAY", 2, lose_changes);
+    assert!(output.contains("set 0, already correct 0, skipped 0, possibly set 64"), "{output}");
+    assert!(output.contains("oxkeeper acl apply undo"), "{output}");
+    assert!((1..=WINDOW).contains(&site.paths_with(NO_WRITE).len()));
+    site.run("acl apply undo --undo redo --server RELAY", 0);
+    assert_eq!(site.paths_with(perms::ALL).len(), site.paths.len());
+}
+
+#[test]
+fn a_refused_counter_holds_up_no_other_and_uses_no_steps() {
+    let site = start(chains("table", 5, 1));
+    site.use_counters(&site.paths[1..]);
+    site.set_acl("/t/table001", perms::READ);
+    let output = site.run("restore --from DATA --subtree /t --to /copy --sequence-steps 4 --server RELAY", 1);
+    assert_eq!(output.matches("cannot advance").count(), 1, "{output}");
+    assert!(
+        output.contains("counter of /copy/table001") && output.contains("counters advanced: 4"),
+        "{output}"
+    );
+    assert_eq!(site.child_versions("/copy"), [5, 2, 0, 2, 2, 2]);
+}
