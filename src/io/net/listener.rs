@@ -8,6 +8,7 @@
 //! accepting fails for lack of descriptors or memory, the accept loop pauses instead of spinning.
 
 use std::fmt::Display;
+use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -49,7 +50,9 @@ pub(crate) struct ListenAddress {
 /// Binds every address of the host that belongs to this machine, and starts listening.
 pub(crate) fn bind(at: &ListenAddress) -> io::Result<Listening> {
     let backlog = at.backlog.map_or(DEFAULT_LISTEN_BACKLOG, |n| i32::try_from(n).unwrap_or(i32::MAX));
-    reserve(at)?.listen(backlog)
+    let sockets = reserve(at)?;
+    sockets.set_nodelay();
+    sockets.listen(backlog)
 }
 
 /// Checks whether this address can be bound now. Returns the error if it cannot, and `None` otherwise.
@@ -69,12 +72,20 @@ fn reserve(at: &ListenAddress) -> io::Result<Sockets> {
 pub(crate) async fn accept_loop<V: Service>(mut listener: Listener, front: Arc<ListenerContext<V>>) {
     let refusals = IntervalLimiter::default();
     loop {
-        match listener.accept().await {
+        let mut has_waited = false;
+        let accepted = poll_fn(|cx| {
+            let accepted = listener.poll_accept(cx);
+            has_waited |= accepted.is_pending();
+            accepted
+        });
+        match accepted.await {
             Ok((stream, address)) => {
                 admit(stream, address, &front, &refusals);
-                // Yield after each accept, so that a burst of new connections cannot starve the established
-                // ones.
-                tokio::task::yield_now().await;
+                // A burst of new connections must not starve the established ones. A task that has waited has
+                // already let them run, and yielding again would cost a system call and wake another thread.
+                if !has_waited {
+                    tokio::task::yield_now().await;
+                }
             }
             Err(e) if is_connection_error(&e) => {
                 debug!("a client disconnected before its connection was accepted: {e}")
@@ -125,7 +136,6 @@ fn admit<V: Service>(
     match front.registry.admit(peer, now, open) {
         Ok(registration) => {
             // Errors are ignored because the connection also works without these options.
-            let _ = stream.set_nodelay(true);
             if let Some(budget) = front.service.output_budget() {
                 let _ =
                     SockRef::from(&stream).set_tcp_notsent_lowat(budget.unsent_limit(front.registry.len()));
@@ -186,6 +196,21 @@ pub(crate) async fn sweep_loop<V: Service>(front: Arc<ListenerContext<V>>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn accepted_connections_send_without_delay() {
+        let at = ListenAddress {
+            host: Some("127.0.0.1".to_owned()),
+            port: 0,
+            backlog: None,
+            stack: IpStack::Dual,
+        };
+        let listening = bind(&at).expect("a free port");
+        let _client =
+            TcpStream::connect(listening.local_addr().expect("an address")).await.expect("connected");
+        let (accepted, _) = listening.register().expect("registered").accept().await.expect("accepted");
+        assert!(accepted.nodelay().expect("an option"));
+    }
 
     #[test]
     fn a_port_in_use_is_an_error() {

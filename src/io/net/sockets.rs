@@ -8,7 +8,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::os::fd::OwnedFd;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, sockopt};
@@ -105,6 +105,14 @@ impl Sockets {
         self.bound.retain(|(address, _)| other.addresses().all(|taken| taken != *address));
     }
 
+    /// Sets `TCP_NODELAY`. Accepted connections inherit it, and so need no system call of their own.
+    pub(crate) fn set_nodelay(&self) {
+        for (_, socket) in &self.bound {
+            // Connections also work without this option.
+            let _ = sockopt::set_tcp_nodelay(socket, true);
+        }
+    }
+
     /// Starts listening. The kernel queues incoming connections until they are accepted.
     ///
     /// # Errors
@@ -176,17 +184,21 @@ impl Listener {
     ///
     /// As for [`TcpListener::accept`].
     pub(crate) async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
-        poll_fn(|context| {
-            for (index, listener) in self.listeners.iter().enumerate() {
-                if let Poll::Ready(accepted) = listener.poll_accept(context) {
-                    // Poll this address last next time, so that a busy address cannot starve the others.
-                    self.listeners.rotate_left(index + 1);
-                    return Poll::Ready(accepted);
-                }
+        poll_fn(|context| self.poll_accept(context)).await
+    }
+
+    pub(super) fn poll_accept(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+        for (index, listener) in self.listeners.iter().enumerate() {
+            if let Poll::Ready(accepted) = listener.poll_accept(context) {
+                // Poll this address last next time, so that a busy address cannot starve the others.
+                self.listeners.rotate_left(index + 1);
+                return Poll::Ready(accepted);
             }
-            Poll::Pending
-        })
-        .await
+        }
+        Poll::Pending
     }
 }
 
