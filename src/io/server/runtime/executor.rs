@@ -3,7 +3,7 @@
 //!
 //! A write passes through the core loops of several members in turn. If each of them had to wake a thread,
 //! the wake-ups would account for most of the write's latency. A thread that submits a message and finds the
-//! loop idle therefore runs one iteration itself. The core thread handles timeouts, and takes over whenever
+//! loop idle therefore runs the loop itself. The core thread handles timeouts, and takes over whenever
 //! messages queue up.
 //!
 //! # Invariants
@@ -28,6 +28,10 @@ use crate::types::Instant;
 /// Maximum length of the inbox at which a submitter still runs the loop itself. A longer one would keep it from its
 /// own work for too long.
 const SUBMITTER_MESSAGES: usize = 8;
+
+/// Maximum number of iterations that a submitter runs for one message. The answer to a packet that it has sent often
+/// arrives before the first iteration has ended, and handling it costs less than waking the core thread.
+const SUBMITTER_ITERATIONS: usize = 2;
 
 /// Delivers messages to the core loop.
 pub(crate) trait Submit: Send + Sync {
@@ -114,27 +118,32 @@ impl<L: EventLoop> CallerRunsExecutor<L> {
 impl<L: EventLoop> Submit for CallerRunsExecutor<L> {
     /// Queues a message and runs the loop if it is idle. Use this only for messages that are cheap to handle.
     fn submit(&self, message: CoreMessage) {
-        let queued = self.inbox.push_silent(message);
-        // If another thread holds the lock, it checks the inbox again after releasing it. Waking the core
-        // thread now would only make it wait for that lock.
-        let Some(mut running) = self.running.try_lock() else { return };
-        if !(1..=SUBMITTER_MESSAGES).contains(&queued) {
-            // Messages are piling up, or the inbox is closed. Leave the work to the core thread.
+        let mut queued = self.inbox.push_silent(message);
+        for _ in 0..SUBMITTER_ITERATIONS {
+            // If another thread holds the lock, it checks the inbox again after releasing it. Waking the core
+            // thread now would only make it wait for that lock.
+            let Some(mut running) = self.running.try_lock() else { return };
+            if !(1..=SUBMITTER_MESSAGES).contains(&queued) {
+                // Messages are piling up, or the inbox is closed.
+                break;
+            }
+            let may_sleep = running.as_mut().is_some_and(|LoopState { event_loop, wake_at }| {
+                // A panic in the loop must abort the process, whichever thread it happens on.
+                let _vital = AbortOnPanic;
+                event_loop.run_once(LoopThread::Submitter);
+                !event_loop.is_finished() && event_loop.deadline() >= *wake_at
+            });
             drop(running);
-            return self.inbox.notify();
+            if !may_sleep {
+                // The loop has finished, or its deadline is now earlier than the core thread's timeout.
+                break;
+            }
+            queued = self.inbox.len();
+            if queued == 0 {
+                return;
+            }
         }
-        let done = running.as_mut().is_some_and(|LoopState { event_loop, wake_at: wakes }| {
-            // A panic in the loop must abort the process, whichever thread it happens on.
-            let _vital = AbortOnPanic;
-            event_loop.run_once(LoopThread::Submitter);
-            !event_loop.is_finished() && event_loop.deadline() >= *wakes
-        });
-        drop(running);
-        // Wake the core thread if the loop has finished, if its deadline is now earlier than the core
-        // thread's timeout, or if more messages arrived in the meantime.
-        if !(done && self.inbox.is_empty()) {
-            self.inbox.notify();
-        }
+        self.inbox.notify();
     }
 }
 
