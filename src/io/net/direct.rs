@@ -3,7 +3,7 @@
 //!
 //! A synchronous client waits for one reply at a time, so its throughput depends on latency. Waking the
 //! connection's task costs a system call and a thread switch in addition to the write, while a direct write
-//! costs only the write. Direct writes are available only on plaintext connections.
+//! costs only the write. TLS connections take part through [`super::shared_stream`].
 //!
 //! # Invariants
 //!
@@ -21,19 +21,56 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use parking_lot::{Mutex, MutexGuard};
-use rustix::net::Shutdown;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::eager::write_unready;
 use super::service::Service;
+use super::unread::THROTTLED_BYTES;
 
 /// A [`DirectWriter`] with its service type erased, so that the waker can store it.
 pub(super) trait DirectSend: Send + Sync {
     /// Tries to write the connection's queued output on the calling thread. Returns false if the caller must
     /// wake the connection's task.
     fn send(&self) -> bool;
+}
+
+/// The sending side of a connection's stream, as other threads use it.
+pub(super) trait DirectSocket: Send + Sync {
+    /// Returns the most output that is written directly. More is left to the connection's task.
+    fn max_bytes(&self) -> usize;
+
+    /// Writes as much of `bytes` as is possible without waiting. After an error, the result is incomplete, and the
+    /// task gets the error when it writes.
+    fn write_now(&self, bytes: &[u8]) -> DirectWrite;
+
+    /// Lets the socket take as much output as the system's settings allow.
+    fn lift_unsent_limit(&self) {}
+}
+
+/// The result of [`DirectSocket::write_now`].
+#[derive(Default)]
+pub(super) struct DirectWrite {
+    /// The number of bytes that the stream has accepted.
+    pub accepted: usize,
+    /// An upper bound on how many of them are still in the stream's own buffer.
+    pub unflushed: usize,
+}
+
+impl DirectSocket for OwnedWriteHalf {
+    fn max_bytes(&self) -> usize {
+        usize::MAX
+    }
+
+    fn write_now(&self, bytes: &[u8]) -> DirectWrite {
+        DirectWrite { accepted: self.try_write(bytes).unwrap_or(0), unflushed: 0 }
+    }
+
+    fn lift_unsent_limit(&self) {
+        let socket: &TcpStream = self.as_ref();
+        let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(0);
+    }
 }
 
 /// The state that coordinates writes between the connection's task and other threads.
@@ -45,11 +82,13 @@ pub(super) struct WriteState {
     /// The bytes that a direct write took from the queue but could not write. They must be sent before
     /// anything that is still queued.
     pub remainder: Vec<u8>,
+    /// See [`DirectWrite::unflushed`].
+    pub unflushed: usize,
 }
 
-/// Writes the output of a plaintext connection from any thread.
+/// Writes the output of a connection from any thread.
 pub(super) struct DirectWriter<V: Service> {
-    socket: Arc<OwnedWriteHalf>,
+    socket: Arc<dyn DirectSocket>,
     service: Arc<V>,
     client: Arc<V::Client>,
     state: Mutex<WriteState>,
@@ -58,10 +97,13 @@ pub(super) struct DirectWriter<V: Service> {
 }
 
 impl<V: Service> DirectWriter<V> {
-    /// Creates a writer that shares the write half of `stream`.
-    pub(crate) fn new(stream: &PlainStream, service: &Arc<V>, client: &Arc<V::Client>) -> DirectWriter<V> {
+    pub(crate) fn new(
+        socket: Arc<dyn DirectSocket>,
+        service: &Arc<V>,
+        client: &Arc<V::Client>,
+    ) -> DirectWriter<V> {
         DirectWriter {
-            socket: Arc::clone(&stream.write),
+            socket,
             service: Arc::clone(service),
             client: Arc::clone(client),
             state: Mutex::default(),
@@ -69,10 +111,9 @@ impl<V: Service> DirectWriter<V> {
         }
     }
 
-    /// Lets the socket take as much output as the system's settings allow.
+    /// See [`DirectSocket::lift_unsent_limit`].
     pub(super) fn lift_unsent_limit(&self) {
-        let socket: &TcpStream = (*self.socket).as_ref();
-        let _ = socket2::SockRef::from(socket).set_tcp_notsent_lowat(0);
+        self.socket.lift_unsent_limit();
     }
 
     /// Locks the write state for the connection's task. No direct write happens until the guard is dropped.
@@ -89,6 +130,9 @@ impl<V: Service> DirectWriter<V> {
 
 impl<V: Service> DirectSend for DirectWriter<V> {
     fn send(&self) -> bool {
+        if self.service.outgoing_len(&self.client) > self.socket.max_bytes() {
+            return false;
+        }
         // Never wait for the lock. If another thread is writing, or earlier bytes are unwritten, leave the
         // output to the task.
         let Some(mut state) = self.state.try_lock().filter(|state| !state.has_unwritten) else {
@@ -97,21 +141,21 @@ impl<V: Service> DirectSend for DirectWriter<V> {
         let mut taken = Vec::new();
         let outgoing = self.service.take_outgoing(&self.client, &mut taken);
         if !taken.is_empty() {
-            // Treat an error as zero bytes written. The task retries the write, gets the error again and
-            // reports it.
-            let sent = self.socket.try_write(&taken).unwrap_or(0);
-            if sent < taken.len() {
-                taken.drain(..sent);
-                *state = WriteState { has_unwritten: true, remainder: taken };
+            let DirectWrite { accepted, unflushed } = self.socket.write_now(&taken);
+            if accepted < taken.len() || unflushed > 0 {
+                taken.drain(..accepted);
+                *state = WriteState { has_unwritten: true, remainder: taken, unflushed };
                 return false;
             }
         }
         self.service.take_event_bytes(&self.client);
         drop(state);
-        // Everything taken was written, but the task is still needed to close the connection, to handle
-        // withheld output or further chunks, or to resume reading after a pause.
+        // Everything taken was written, but the task is still needed to close the connection, to send
+        // further chunks, or to resume reading after a pause. Withheld output needs the task only once it is large
+        // enough to be charged to the output budget.
+        let needs_charge = outgoing.withheld && self.service.outgoing_len(&self.client) >= THROTTLED_BYTES;
         !outgoing.close_after
-            && !outgoing.withheld
+            && !needs_charge
             && !outgoing.has_more_chunks
             && !self.waiting.load(Ordering::SeqCst)
     }
@@ -127,6 +171,12 @@ impl From<TcpStream> for PlainStream {
     fn from(stream: TcpStream) -> PlainStream {
         let (read, write) = stream.into_split();
         PlainStream { read, write: Arc::new(write) }
+    }
+}
+
+impl PlainStream {
+    pub(super) fn direct_socket(&self) -> Arc<dyn DirectSocket> {
+        self.write.clone()
     }
 }
 
@@ -162,7 +212,7 @@ impl AsyncWrite for PlainStream {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let socket: &TcpStream = (*self.write).as_ref();
-        Poll::Ready(rustix::net::shutdown(socket, Shutdown::Write).map_err(io::Error::from))
+        // Dropping the write half shuts it down, and the connection is about to do that.
+        Poll::Ready(Ok(()))
     }
 }

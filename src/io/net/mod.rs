@@ -37,6 +37,7 @@ pub mod quorum;
 pub(crate) mod registry;
 pub(crate) mod secure;
 pub(crate) mod service;
+mod shared_stream;
 pub mod sockets;
 mod task;
 pub(crate) mod throttle;

@@ -167,7 +167,7 @@ impl<V: Service> NegotiatingConnection<'_, V> {
                 );
                 // The time spent in the handshake does not count toward the idle timeout.
                 registration.touch(service.now().mono);
-                ConnectionTask::new(Connection::new(*stream, service, registration, limits)).await;
+                ConnectionTask::new(Connection::encrypted(*stream, service, registration, limits)).await;
             }
         }
     }

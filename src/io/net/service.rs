@@ -92,8 +92,8 @@ pub(crate) struct OutputStatus {
     /// The connection must close once the bytes just taken have been sent.
     pub close_after: bool,
     /// The service has output that it may not release yet, because it is waiting for a lease or for an audit
-    /// record to reach the disk. A pending close must wait for that output. The service wakes the connection
-    /// when the output is released.
+    /// record to reach the disk. A pending close must wait for that output. The service wakes the connection,
+    /// or sends the output directly, when it is released.
     pub withheld: bool,
     /// A long reply has further chunks. The connection takes the next one after it has sent this one.
     pub has_more_chunks: bool,

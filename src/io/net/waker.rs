@@ -3,7 +3,7 @@
 //! # Invariants
 //!
 //! * A wakeup that follows [`TaskWaker::register`] is never lost, because the runtime polls a task again if
-//!   it was woken while it was running.
+//!   it was woken while it was running. During [`TaskWaker::ignoring_wakeups`], the task itself checks again.
 //! * A kill cannot be undone. If a connection is killed more than once, the first reason is kept.
 
 use std::sync::Arc;
@@ -57,7 +57,8 @@ pub(crate) struct TaskWaker {
 #[derive(Default)]
 struct WakeTargets {
     waker: Option<Waker>,
-    /// Writes to the socket without waking the task. Only plaintext connections have one.
+    is_ignoring: bool,
+    /// Writes to the socket without waking the task.
     direct_writer: Option<Arc<dyn DirectSend>>,
 }
 
@@ -68,6 +69,16 @@ impl TaskWaker {
         if !slot.waker.as_ref().is_some_and(|old| old.will_wake(waker)) {
             slot.waker = Some(waker.clone());
         }
+    }
+
+    /// Runs `work` on the connection's task, and drops the wakeups that arrive meanwhile. Afterwards the task must
+    /// check everything for which it can be woken.
+    ///
+    /// Waking a running task makes the runtime queue it again, and wake another thread to steal it.
+    pub(super) fn ignoring_wakeups(&self, work: impl FnOnce()) {
+        self.targets.lock().is_ignoring = true;
+        work();
+        self.targets.lock().is_ignoring = false;
     }
 
     /// Enables direct writes for [`TaskWaker::send`].
@@ -91,7 +102,9 @@ impl TaskWaker {
     pub(crate) fn wake(&self) {
         // Release the lock before waking. If this thread has a lower priority, the woken task may preempt it
         // immediately and would then block on the lock.
-        let waker = self.targets.lock().waker.clone();
+        let targets = self.targets.lock();
+        let waker = if targets.is_ignoring { None } else { targets.waker.clone() };
+        drop(targets);
         if let Some(waker) = waker {
             waker.wake();
         }
@@ -138,6 +151,17 @@ mod tests {
         fn wake(self: Arc<Self>) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    #[test]
+    fn wakeups_are_ignored_only_while_the_task_asks_for_it() {
+        let task = Arc::new(Counting::default());
+        let waker = TaskWaker::default();
+        waker.register(&Arc::clone(&task).into());
+        waker.ignoring_wakeups(|| waker.kill(KillReason::Idle));
+        assert_eq!((task.0.load(Ordering::Relaxed), waker.killed()), (0, Some(KillReason::Idle)));
+        waker.wake();
+        assert_eq!(task.0.load(Ordering::Relaxed), 1);
     }
 
     #[test]

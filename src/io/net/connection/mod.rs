@@ -85,11 +85,12 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use super::budget::LargeBudget;
-use super::direct::{DirectSend, DirectWriter, PlainStream};
+use super::direct::{DirectSend, DirectSocket, DirectWriter, PlainStream};
 use super::frame::Leftover;
 use super::input::InputTurn;
 use super::registry::Registration;
 use super::service::{CloseReason, Service, WordAnswer};
+use super::shared_stream::SharedStream;
 use super::unread::THROTTLED_BYTES;
 use crate::types::Now;
 use backlog::Backlog;
@@ -160,8 +161,7 @@ pub(crate) struct Connection<S, V: Service> {
     writer: Writer,
     throttle: OutputThrottle,
     backlog: Option<Box<Backlog>>,
-    /// Lets other threads write replies to the socket without waking this task. Only plaintext TCP
-    /// connections have one.
+    /// Lets other threads write replies to the socket without waking this task.
     direct_writer: Option<Arc<DirectWriter<V>>>,
 }
 
@@ -175,12 +175,26 @@ impl<V: Service> Connection<PlainStream, V> {
         limits: Arc<ConnectionLimits>,
     ) -> Connection<PlainStream, V> {
         let stream = PlainStream::from(stream);
-        let writer = Arc::new(DirectWriter::new(&stream, &service, registration.client()));
-        let direct: Arc<dyn DirectSend> = writer.clone();
-        registration.waker().set_direct(direct);
-        let mut connection = Connection::new(stream, service, registration, limits);
-        connection.direct_writer = Some(writer);
-        connection
+        let socket = stream.direct_socket();
+        Connection::new(stream, service, registration, limits).with_direct_writes(socket)
+    }
+}
+
+impl<S, V> Connection<SharedStream<S>, V>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    V: Service,
+{
+    /// Creates a connection over a TLS stream. Other threads can write its short replies directly.
+    pub(super) fn encrypted(
+        stream: S,
+        service: Arc<V>,
+        registration: Registration<V::Client>,
+        limits: Arc<ConnectionLimits>,
+    ) -> Connection<SharedStream<S>, V> {
+        let stream = SharedStream::new(stream);
+        let socket = stream.direct_socket();
+        Connection::new(stream, service, registration, limits).with_direct_writes(socket)
     }
 }
 
@@ -211,6 +225,14 @@ where
             backlog: None,
             direct_writer: None,
         }
+    }
+
+    fn with_direct_writes(mut self, socket: Arc<dyn DirectSocket>) -> Connection<S, V> {
+        let writer = Arc::new(DirectWriter::new(socket, &self.service, self.registration.client()));
+        let direct: Arc<dyn DirectSend> = writer.clone();
+        self.registration.waker().set_direct(direct);
+        self.direct_writer = Some(writer);
+        self
     }
 
     /// Returns the runtime that this connection should move to, or `None` if it should stay on the current
@@ -264,7 +286,11 @@ where
                 Err(e) => return Poll::Ready(CloseReason::Io(e)),
                 Ok(0) if is_blocked => self.begin_closing(CloseReason::PeerClosed),
                 Ok(0) => return Poll::Ready(CloseReason::PeerClosed),
-                Ok(n) => self.process_input(n, scratch),
+                Ok(n) => {
+                    // Another iteration or another poll follows in any case.
+                    let waker = Arc::clone(self.registration.waker());
+                    waker.ignoring_wakeups(|| self.process_input(n, scratch));
+                }
             }
             if self.frame_deferred || self.service.is_over_limit(self.registration.client()) {
                 break;
@@ -330,6 +356,7 @@ where
         // first.
         let mut direct = self.direct_writer.as_ref().map(|direct| direct.lock_state());
         if let Some(direct) = &mut direct {
+            self.writer.add_unflushed(std::mem::take(&mut direct.unflushed));
             self.writer.append(std::mem::take(&mut direct.remainder));
         }
         self.writer

@@ -61,6 +61,11 @@ impl Writer {
         std::mem::take(&mut self.has_written)
     }
 
+    /// Counts bytes that a direct write has left in the stream's own buffer.
+    pub(super) fn add_unflushed(&mut self, bytes: usize) {
+        self.unflushed += bytes;
+    }
+
     /// Appends output, and returns a buffer that is no longer needed.
     #[inline]
     pub(super) fn append(&mut self, bytes: Vec<u8>) -> Vec<u8> {

@@ -6,7 +6,7 @@ use crate::net::*;
 use crate::types::Instant;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufWriter, duplex};
 use tokio::net::{TcpListener, TcpStream};
 
 struct DirectTestConnection {
@@ -88,6 +88,31 @@ async fn what_the_socket_does_not_take_is_sent_by_the_task() {
     rig.send();
     assert_eq!(rig.reply().await.len(), large.len());
     assert_eq!(rig.reply().await, b"behind it");
+}
+
+/// Like a TLS stream, a `BufWriter` accepts more than its transport does.
+#[tokio::test]
+async fn the_task_flushes_what_a_direct_write_has_left_in_the_stream() {
+    let service = Arc::new(Echo::default());
+    let registry = Registry::new(None, None, 1000);
+    let open = |id, waker: &_| service.open(id, peer(), waker);
+    let registration = registry.admit(peer(), Instant(1), open).expect("room");
+    let client = Arc::clone(registration.client());
+    let waker = Arc::clone(registration.waker());
+    let limits = Arc::new(ConnectionLimits { max_frame: MAX_FRAME, large: None });
+    let (near, mut far) = duplex(64);
+    tokio::spawn(Connection::encrypted(BufWriter::new(near), service, registration, limits));
+    tokio::task::yield_now().await;
+
+    client.answer(&[b'a'; 1000]);
+    waker.send();
+    assert!(client.outgoing.lock().is_empty(), "it was taken at once");
+    client.answer(b"after it");
+    waker.send();
+    let expected = [frame(&[b'a'; 1000]), frame(b"after it")].concat();
+    let mut received = vec![0; expected.len()];
+    far.read_exact(&mut received).await.expect("both replies");
+    assert_eq!(received, expected);
 }
 
 #[tokio::test]

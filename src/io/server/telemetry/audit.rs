@@ -39,6 +39,10 @@ const AUDIT_WAIT_MS: u64 = 20_000;
 /// How long a stopping server waits for the records of its last replies, in milliseconds.
 const AUDIT_REPLIES_MS: u64 = 100;
 
+/// Maximum number of connections to which the audit thread writes released replies itself. With more, the next batch
+/// would wait too long.
+const SENT_BY_AUDIT: usize = 4;
+
 /// The error returned when an administrative action is refused because its audit record did not reach the
 /// disk.
 #[derive(Debug, thiserror::Error)]
@@ -374,7 +378,8 @@ impl TrailListener for AuditBarrier {
         self.safe.fetch_max(upto, Ordering::AcqRel);
         let waiting = std::mem::take(&mut *self.waiting.lock());
         self.changed.notify_all();
-        waiting.iter().for_each(|conn| conn.wake());
+        let deliver = if waiting.len() <= SENT_BY_AUDIT { Conn::send } else { Conn::wake };
+        waiting.iter().for_each(|conn| deliver(conn));
     }
 
     fn on_writable_changed(&self, may: bool) {
