@@ -20,7 +20,8 @@ use crate::types::audit_event::{AuditSubject, Decision, Operation};
 /// Interval between two attempts to write to an audit file after a failure, in milliseconds.
 const AUDIT_RETRY_MS: u64 = 500;
 
-/// Minimum time from one batch to the next, unless a reply is waiting or `audit.required` is set.
+/// Minimum time from one batch to the next while records are frequent, unless a reply is waiting or `audit.required` is
+/// set.
 ///
 /// A writer that keeps up would otherwise be woken for each record, which costs several times as much as the record
 /// itself. The core sends its replies after a batch of commits, so their records are written together.
@@ -105,14 +106,18 @@ impl AuditWriter {
         let mut earliest = Instant::now();
         let mut latest = earliest + IDLE_INTERVAL;
         let mut next_bookkeeping = earliest;
+        let mut previous_records = earliest;
         loop {
             let mut batch = self.queue.take(earliest, latest);
             let now = Instant::now();
-            earliest = now + interval;
             if batch.lost > 0 {
                 batch.records.push_back(self.lost_record(batch.lost));
             }
             let has_records = !batch.records.is_empty();
+            // After an isolated record, the timer that ends the interval would only be one more wake-up.
+            if has_records && now < std::mem::replace(&mut previous_records, now) + 2 * interval {
+                earliest = now + interval;
+            }
             if has_records || batch.closed {
                 self.write(&mut batch);
             }
