@@ -20,14 +20,17 @@
 //! * Replay detection is always on, and its cache file is not shared with other servers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use libgssapi::context::{CtxFlags, CtxInfo, SecurityContext, ServerCtx};
+use libgssapi::context::{CtxFlags, SecurityContext, ServerCtx};
+use libgssapi::error::Error;
 use tracing::info;
 
 use super::acceptor_config::{GssapiConfig, KerberosMetrics, NameMapper};
 use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
 use super::errors::{KerberosError, RejectedApReq, wrong_service};
+use super::keytab::Keytab;
 use super::names;
 use super::skew;
 use super::store::KeytabFile;
@@ -106,6 +109,28 @@ enum AcceptState {
     /// The server has offered its security layers and expects the client's choice.
     AwaitingLayerChoice(SaslLogin),
     Finished,
+}
+
+/// What the library has established about an accepted ticket.
+struct AcceptedTicket {
+    client: Vec<u8>,
+    service: String,
+    flags: CtxFlags,
+    lifetime: Duration,
+}
+
+impl AcceptedTicket {
+    /// `keytab` must be the keys with which `context` has accepted the ticket.
+    fn inquire(context: &ServerCtx, keytab: &Keytab) -> Result<AcceptedTicket, Error> {
+        // The library reports the owner of the key as the ticket's service, so a keytab with a single principal
+        // leaves nothing to ask. Each name costs three library contexts, and each context looks at krb5.conf.
+        let service = match <[String; 1]>::try_from(keytab.principals()) {
+            Ok([only]) => only,
+            Err(_) => names::text(&context.target_name()?.display_name()?),
+        };
+        let client = context.source_name()?.display_name()?.to_vec();
+        Ok(AcceptedTicket { client, service, flags: context.flags()?, lifetime: context.lifetime()? })
+    }
 }
 
 /// The result of processing one token from the client.
@@ -199,10 +224,11 @@ impl GssapiExchange {
             )
             .into());
         }
-        let info = context.info().map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
+        let info = AcceptedTicket::inquire(context, keytab)
+            .map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
         let client = opened.as_ref().map(|opened| opened.client.as_str());
         creds.refuse_replay(request.authenticator.cipher, client)?;
-        let login = self.identify_client(&info, request, opened.as_ref())?;
+        let login = self.identify_client(info, request, opened.as_ref())?;
         Ok((login, reply.filter(|reply| !reply.is_empty()).map(|reply| reply.to_vec())))
     }
 
@@ -210,17 +236,12 @@ impl GssapiExchange {
     /// metrics.
     fn identify_client(
         &self,
-        info: &CtxInfo,
+        info: AcceptedTicket,
         request: &ApReq<'_>,
         opened: Option<&DecryptedTicket>,
     ) -> Result<SaslLogin, AuthError> {
-        let shown = |name: &libgssapi::name::Name| name.display_name().map(|text| text.to_vec());
-        let client =
-            shown(&info.source_name).map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
-        let service =
-            shown(&info.target_name).map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
-        let service = names::text(&service);
-        let client = names::validate_identity(&client)?;
+        let service = info.service;
+        let client = names::validate_identity(&info.client)?;
         if info.flags.contains(CtxFlags::GSS_C_ANON_FLAG) {
             return Err(AuthRefusal::new(Reason::NameShape, "anonymous authentication is not allowed")
                 .with_peer_name(client)

@@ -8,8 +8,8 @@
 //!
 //! * A token longer than [`SASL_TOKEN`] is refused without being parsed.
 //! * After an exchange has ended, successfully or not, the next token starts a new one.
-//! * Processing a token reads files and is CPU-intensive, so it must not run on a thread that serves
-//!   connections. Client connections use [`super::pool`].
+//! * Processing a token may read files and be CPU-intensive, so it must not run on a thread that serves
+//!   connections, unless [`SaslExchange::is_cheap`] says so. Client connections use [`super::pool`].
 
 use std::sync::Arc;
 
@@ -32,6 +32,9 @@ use crate::auth::reason::Reason;
 use crate::auth::sasl::{AuthRefusal, Mechanism, SaslLogin, SaslStep};
 use crate::control::problem::{Problem, ProblemKind};
 use crate::limits::SASL_TOKEN;
+
+/// Maximum length of a cheap token, in bytes. A client's choice of a security layer takes 32 to 50 bytes and its name.
+const CHEAP_TOKEN: usize = 512;
 
 /// The mechanisms that clients may authenticate with.
 #[derive(Clone)]
@@ -211,6 +214,13 @@ pub struct SaslExchange {
 }
 
 impl SaslExchange {
+    /// Returns whether processing `token` takes less time than passing it to another thread, and reads no file. This is
+    /// true of the short tokens that follow an accepted Kerberos ticket, which need one checksum each.
+    pub(crate) fn is_cheap(&self, token: Option<&[u8]>) -> bool {
+        self.session.as_ref().is_some_and(|session| session.get_mechname() == mechanism::NAME)
+            && token.unwrap_or_default().len() <= CHEAP_TOKEN
+    }
+
     /// Processes the client's next token. A null token is treated as an empty one.
     pub fn step(&mut self, token: Option<&[u8]>) -> SaslStep {
         let token = token.unwrap_or_default();

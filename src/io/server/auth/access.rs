@@ -92,10 +92,7 @@ pub(crate) fn mechanisms(
     Ok(Some(Mechanisms {
         problems: Box::new(move || watched.problems()),
         describe_keytab: Box::new(move || looking.describe_keys()),
-        begin: Box::new(move || {
-            let mut exchange = server.exchange();
-            Box::new(move |token| exchange.step(token))
-        }),
+        begin: Box::new(move || server.exchange()),
         submit: Box::new(move |lane, job| threads.submit(lane, job).is_ok()),
     }))
 }

@@ -2,8 +2,8 @@
 //!
 //! # Invariants
 //!
-//! * Tokens are verified on pool threads, which may block, and never on a thread that serves connections. If
-//!   the pool's queue is full, the connection is closed, so that the client tries another server.
+//! * Tickets and passwords are verified on pool threads, which may block, and never on a thread that serves
+//!   connections. If the pool's queue is full, the connection is closed, so that the client tries another server.
 //! * Tokens from an address with many recent failures go to a separate queue of the pool, the *slow lane*.
 //!   They therefore cannot take threads away from other clients, but valid tokens from that address are still
 //!   accepted.
@@ -28,6 +28,7 @@ use crate::auth::sasl::{AuthRefusal, SaslStep};
 use crate::control::problem::Problem;
 use crate::kerberos::UnusableKeytab;
 use crate::kerberos::pool::{Job, Lane};
+use crate::kerberos::server::SaslExchange;
 use crate::os::clock;
 use crate::replica::{Conn, Input, SaslProgress, Shared, finish_sasl, sasl_token_refusal};
 use crate::server::auth::unauthenticated::UnauthenticatedSessions;
@@ -45,14 +46,10 @@ const OVER_LIMIT_MS: u64 = 250;
 /// Returns whether a connection that has just logged in may stay. If not, it is no longer served.
 pub(crate) type LoginCheck = Box<dyn Fn(&Shared, &Conn) -> bool + Send + Sync>;
 
-/// The SASL exchange of one connection. Each call processes one token from the client and returns the next
-/// step. A call may block.
-pub(crate) type SaslExchangeFn = Box<dyn FnMut(Option<&[u8]>) -> SaslStep + Send>;
-
 /// The SASL implementation and the thread pool that [`SaslAuthenticator`] uses.
 pub(crate) struct Mechanisms {
     /// Starts a new exchange.
-    pub begin: Box<dyn Fn() -> SaslExchangeFn + Send + Sync>,
+    pub begin: Box<dyn Fn() -> SaslExchange + Send + Sync>,
     /// Submits a job to the given lane of the thread pool. Returns false if that lane's queue is full.
     pub submit: Box<dyn Fn(Lane, Job) -> bool + Send + Sync>,
     /// Returns a readable list of the Kerberos keys that the keytab currently holds, or the reason why there
@@ -80,7 +77,7 @@ pub(crate) struct SaslRequest {
 pub(crate) struct SaslAuthenticator {
     mechanisms: Mechanisms,
     groups: Arc<SystemGroups>,
-    exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchangeFn>>>>,
+    exchanges: Mutex<HashMap<ConnId, Arc<Mutex<SaslExchange>>>>,
     penalties: Penalties,
     unauthenticated: Option<Arc<UnauthenticatedSessions>>,
     check: LoginCheck,
@@ -107,8 +104,8 @@ impl SaslAuthenticator {
         }
     }
 
-    /// Processes a token. The reply is normally queued later by a pool thread. If the token is rejected
-    /// without being verified, the result is applied before this returns.
+    /// Processes a token. The reply is normally queued later by a pool thread. If the token is cheap, or is
+    /// rejected without being verified, the result is applied before this returns.
     pub(crate) fn process_token(self: &Arc<Self>, token: SaslRequest) {
         if let Some(refusal) = sasl_token_refusal(&token.conn, token.bytes.as_deref()) {
             return self.finish(&token, SaslStep::Refused(refusal));
@@ -122,6 +119,10 @@ impl SaslAuthenticator {
             let begin = || Arc::new(Mutex::new((self.mechanisms.begin)()));
             Arc::clone(exchanges.entry(token.conn.id).or_insert_with(begin))
         };
+        if lane == Lane::Normal && exchange.lock().is_cheap(token.bytes.as_deref()) {
+            let step = exchange.lock().step(token.bytes.as_deref());
+            return self.finish_with_groups(token, step);
+        }
         // The job takes ownership of `token`. Keep copies of what is needed to close the connection if the
         // job cannot be submitted.
         let me = Arc::clone(self);
@@ -130,7 +131,7 @@ impl SaslAuthenticator {
         let core = Arc::clone(&token.core);
         let xid = token.xid;
         let job = Box::new(move || {
-            let step = (exchange.lock())(token.bytes.as_deref());
+            let step = exchange.lock().step(token.bytes.as_deref());
             me.finish_with_groups(token, step);
         });
         if !(self.mechanisms.submit)(lane, job) {
