@@ -30,7 +30,6 @@ use super::acceptor_config::{GssapiConfig, KerberosMetrics, NameMapper};
 use super::acceptor_credentials::AcceptorCredentials;
 use super::auth_error::AuthError;
 use super::errors::{KerberosError, RejectedApReq, wrong_service};
-use super::keytab::Keytab;
 use super::names;
 use super::skew;
 use super::store::KeytabFile;
@@ -120,13 +119,12 @@ struct AcceptedTicket {
 }
 
 impl AcceptedTicket {
-    /// `keytab` must be the keys with which `context` has accepted the ticket.
-    fn inquire(context: &ServerCtx, keytab: &Keytab) -> Result<AcceptedTicket, Error> {
-        // The library reports the owner of the key as the ticket's service, so a keytab with a single principal
-        // leaves nothing to ask. Each name costs three library contexts, and each context looks at krb5.conf.
-        let service = match <[String; 1]>::try_from(keytab.principals()) {
-            Ok([only]) => only,
-            Err(_) => names::text(&context.target_name()?.display_name()?),
+    /// Each name that the library reports costs three library contexts, and each context looks at krb5.conf. It is
+    /// therefore not asked for a `service` that is already known.
+    fn inquire(context: &ServerCtx, service: Option<&str>) -> Result<AcceptedTicket, Error> {
+        let service = match service {
+            Some(known) => known.to_owned(),
+            None => names::text(&context.target_name()?.display_name()?),
         };
         let client = context.source_name()?.display_name()?.to_vec();
         Ok(AcceptedTicket { client, service, flags: context.flags()?, lifetime: context.lifetime()? })
@@ -224,7 +222,12 @@ impl GssapiExchange {
             )
             .into());
         }
-        let info = AcceptedTicket::inquire(context, keytab)
+        // If all keys are the service's own, the library cannot have accepted a ticket for another service, and the
+        // name of the key's owner serves only for logs and metrics.
+        let has_only_own_keys = keytab.entries.iter().all(|entry| entry.primary() == service);
+        let known_service =
+            opened.as_ref().filter(|_| has_only_own_keys).map(|opened| opened.service.as_str());
+        let info = AcceptedTicket::inquire(context, known_service)
             .map_err(|e| AuthRefusal::new(Reason::KrbOther, e.to_string()))?;
         let client = opened.as_ref().map(|opened| opened.client.as_str());
         creds.refuse_replay(request.authenticator.cipher, client)?;
