@@ -27,7 +27,10 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::eager::write_unready;
 use super::service::Service;
-use super::unread::THROTTLED_BYTES;
+
+/// The most withheld output for which the task is not woken. It is less than the output budget lets any connection
+/// buffer.
+const UNCHARGED_BYTES: usize = 4 << 10;
 
 /// A [`DirectWriter`] with its service type erased, so that the waker can store it.
 pub(super) trait DirectSend: Send + Sync {
@@ -153,7 +156,7 @@ impl<V: Service> DirectSend for DirectWriter<V> {
         // Everything taken was written, but the task is still needed to close the connection, to send
         // further chunks, or to resume reading after a pause. Withheld output needs the task only once it is large
         // enough to be charged to the output budget.
-        let needs_charge = outgoing.withheld && self.service.outgoing_len(&self.client) >= THROTTLED_BYTES;
+        let needs_charge = outgoing.withheld && self.service.outgoing_len(&self.client) > UNCHARGED_BYTES;
         !outgoing.close_after
             && !needs_charge
             && !outgoing.has_more_chunks
