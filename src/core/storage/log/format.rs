@@ -18,6 +18,13 @@ pub(crate) const VERSION: i32 = 2;
 /// The end-of-record byte.
 pub const END: u8 = b'B';
 
+/// Number of bytes of an entry that are copied at a time.
+///
+/// glibc copies more than about 2 KiB with `rep movsb`, which AMD processors run over ten times slower if the
+/// destination is 1 to 31 bytes further into its page than the source. A large entry and the buffer for its record
+/// both start at a page boundary, so [`FRAME_HEAD`] causes exactly that.
+const COPIED_AT_ONCE: usize = 2048;
+
 /// Returns the header for a new segment.
 pub fn header() -> [u8; HEADER] {
     let mut h = [0; HEADER];
@@ -33,7 +40,7 @@ pub fn frame(entry: &[u8], out: &mut Vec<u8>) -> u32 {
     // Java stores the 32-bit checksum in a `long`.
     out.extend_from_slice(&u64::from(sum).to_be_bytes());
     out.extend_from_slice(&(entry.len() as u32).to_be_bytes());
-    out.extend_from_slice(entry);
+    entry.chunks(COPIED_AT_ONCE).for_each(|chunk| out.extend_from_slice(chunk));
     out.push(END);
     sum
 }
