@@ -69,6 +69,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a big-endian 32-bit integer.
+    #[inline]
     pub fn i32(&mut self) -> Result<i32, JuteError> {
         self.array().map(i32::from_be_bytes)
     }
@@ -80,6 +81,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a length or count, or `None` for -1. Fails if it is otherwise negative or exceeds the number of
     /// unread bytes.
+    #[inline]
     fn length(&mut self) -> Result<Option<usize>, JuteError> {
         let n = self.i32()?;
         if n == -1 {
@@ -104,6 +106,7 @@ impl<'a> Reader<'a> {
     ///
     /// Malformed UTF-8 is replaced with U+FFFD, as in Java. The replacement can triple the size, so a
     /// malformed string longer than [`LOSSY_STRING`] bytes is an error instead.
+    #[inline(always)]
     pub fn string(&mut self) -> Result<Option<Cow<'a, str>>, JuteError> {
         let Some(bytes) = self.buffer()? else { return Ok(None) };
         match std::str::from_utf8(bytes) {
@@ -114,6 +117,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a string that must not be null. `what` names the field in the error.
+    #[inline(always)]
     pub fn required_string(&mut self, what: &'static str) -> Result<Cow<'a, str>, JuteError> {
         self.string()?.ok_or(JuteError::Null(what))
     }

@@ -11,6 +11,7 @@ use super::request::{CreateKind, Request};
 use crate::jute::{JuteError, Reader, Sink, Writer};
 use crate::limits::{MULTI_AT_ONCE, MULTI_OPS};
 use crate::types::CreateMode;
+use std::borrow::Cow;
 
 /// The value of `MultiHeader::kind` for the end marker and for an error result.
 pub const MULTI_END: i32 = -1;
@@ -27,6 +28,15 @@ pub struct MultiOp<'a> {
     pub request: Request<'a>,
 }
 
+/// A `getData` or `getChildren` in a multi-read.
+#[derive(Debug)]
+pub(crate) struct ReadPart<'a> {
+    pub op: OpCode,
+    pub path: Cow<'a, str>,
+    /// The position after this part.
+    pub next: MultiCursor,
+}
+
 /// ZooKeeper's `MultiHeader`, which precedes each part of a request or reply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MultiHeader {
@@ -40,6 +50,7 @@ pub struct MultiHeader {
 
 impl MultiHeader {
     /// Reads a header.
+    #[inline]
     pub fn decode(r: &mut Reader<'_>) -> Result<MultiHeader, JuteError> {
         Ok(MultiHeader { kind: r.i32()?, done: r.bool()?, err: r.i32()? })
     }
@@ -83,6 +94,23 @@ impl MultiCursor {
         self.offset = record.len() - r.remaining();
         self.count += 1;
         Some((path, data, version))
+    }
+
+    /// Returns the parts from this position on, as long as they are well-formed reads. Like
+    /// [`MultiCursor::next_set_data`], it avoids the cost of a [`Request`].
+    pub(crate) fn reads(mut self, record: &[u8]) -> impl Iterator<Item = ReadPart<'_>> {
+        std::iter::from_fn(move || {
+            let mut r = Reader::new(&record[self.offset..]);
+            let header = MultiHeader::decode(&mut r).ok().filter(|header| !header.done)?;
+            let op = OpCode::from_number(header.kind)?;
+            if !matches!(op, OpCode::GetData | OpCode::GetChildren) || self.count >= MULTI_OPS {
+                return None;
+            }
+            let path = r.string().ok()??;
+            let _watch = r.bool().ok()?;
+            self = MultiCursor { offset: record.len() - r.remaining(), count: self.count + 1 };
+            Some(ReadPart { op, path, next: self })
+        })
     }
 
     /// Returns whether the end marker comes next.
@@ -267,6 +295,38 @@ mod tests {
         }
         assert!(part(Create, OpCode::Create, 0, None).is_err(), "a null ACL");
         assert!(part(Ttl(5), OpCode::CreateTtl, 5, None).is_ok(), "decodes, but this part is rejected later");
+    }
+
+    #[test]
+    fn both_decoders_agree_on_reads() {
+        let get = Request::GetData { path: "/a".into(), watch: true };
+        let list = Request::GetChildren { path: "/b".into(), watch: false, with_stat: false };
+        let mut whole = Vec::new();
+        write_multi(
+            &mut whole,
+            &[
+                MultiOp { op: OpCode::GetData, request: get },
+                MultiOp { op: OpCode::GetChildren, request: list },
+            ],
+        );
+        assert_eq!(MultiCursor::default().reads(&whole).count(), 2);
+        assert_eq!(MultiCursor { offset: 0, count: MULTI_OPS - 1 }.reads(&whole).count(), 1);
+        for at in 0..whole.len() {
+            for patch in [&[0u8][..], &[1], &[2], &[0xff], &[0xff; 4]] {
+                let damaged =
+                    [&whole[..at], patch, whole.get(at + patch.len()..).unwrap_or_default()].concat();
+                for record in [&damaged[..], &whole[..at]] {
+                    let mut general = MultiCursor::default();
+                    for fast in general.reads(record) {
+                        let part = general.next(record).unwrap().unwrap();
+                        assert_eq!((fast.op, Some(&*fast.path)), (part.op, part.request.path()));
+                        assert_eq!((fast.next.offset, fast.next.count), (general.offset, general.count));
+                    }
+                    let rest = general.next(record).ok().flatten().map(|part| part.op);
+                    assert!(!matches!(rest, Some(OpCode::GetData | OpCode::GetChildren)), "{record:?}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -370,6 +370,7 @@ impl<'a> Request<'a> {
     }
 }
 
+#[inline(always)]
 fn path<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, str>, JuteError> {
     r.required_string("path")
 }

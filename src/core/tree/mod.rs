@@ -78,7 +78,7 @@ use quota::QuotaPaths;
 use snapshot::SnapshotTracker;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use store::NodeStore;
+use store::{GROUP_PATHS, NodeStore};
 
 /// Number of past tree digests kept for the admin command `hash`. The oldest is dropped first. The value is
 /// ZooKeeper's `DataTree.DIGEST_LOG_LIMIT`.
@@ -226,6 +226,24 @@ impl Tree {
     #[inline]
     pub fn get(&self, path: &str) -> Option<NodeView<'_>> {
         self.find_raw(path).map(|id| NodeView::new(self, id))
+    }
+
+    /// Like [`Tree::get`] for the path of each of `items`, but faster. It takes a few more items than it has
+    /// returned.
+    pub(crate) fn get_each<T>(
+        &self,
+        mut items: impl Iterator<Item = T>,
+        path_of: impl Fn(&T) -> &str,
+    ) -> impl Iterator<Item = (T, Option<NodeView<'_>>)> {
+        let groups = std::iter::from_fn(move || {
+            let mut group = Vec::with_capacity(GROUP_PATHS);
+            group.extend(items.by_ref().take(GROUP_PATHS));
+            (!group.is_empty()).then(|| {
+                let ids = self.store.find_group(group.iter().map(&path_of));
+                group.into_iter().zip(ids)
+            })
+        });
+        groups.flatten().map(|(item, id)| (item, id.map(|id| NodeView::new(self, id))))
     }
 
     /// Returns the node with the given ID. The ID must have been obtained under the same read lock, for

@@ -31,6 +31,9 @@ const COMPACTED_PER_CHANGE: usize = 32;
 /// chunks.
 const COMPACTED_BYTES_PER_CHANGE: usize = 4 * SMALL_MAX;
 
+/// Number of paths that [`NodeStore::find_group`] resolves together.
+pub(super) const GROUP_PATHS: usize = 32;
+
 #[derive(Debug)]
 pub(super) struct NodeStore {
     nodes: Slab<Node>,
@@ -216,7 +219,11 @@ impl NodeStore {
 
     #[inline]
     pub(super) fn child(&self, parent: u32, name: &[u8]) -> Option<u32> {
-        let hash = self.index.hash(parent, name);
+        self.child_by_hash(parent, name, self.index.hash(parent, name))
+    }
+
+    #[inline]
+    fn child_by_hash(&self, parent: u32, name: &[u8], hash: KeyHash) -> Option<u32> {
         self.index.find(hash, |id| {
             let node = &self.nodes[id];
             node.parent == parent
@@ -229,22 +236,64 @@ impl NodeStore {
     /// `None` if the node does not exist, or if the path is relative or has an empty component.
     #[inline]
     pub(super) fn find(&self, path: &str) -> Option<u32> {
-        let Some(rest) = path.strip_prefix('/') else {
-            return if path.is_empty() { Some(ROOT) } else { None };
-        };
-        if rest.is_empty() {
+        if matches!(path, "" | "/") {
             return Some(ROOT);
         }
+        let (parent, name) = self.walk_to_parent(path)?;
+        self.child(parent, name)
+    }
+
+    /// Resolves all components of a path but the last, and returns the resulting node with that component.
+    #[inline]
+    fn walk_to_parent<'p>(&self, path: &'p str) -> Option<(u32, &'p [u8])> {
         // Scan byte by byte: names are short, so this is faster than setting up a string search for each
         // slash.
         let mut at = ROOT;
-        let mut rest = rest.as_bytes();
+        let mut rest = path.strip_prefix('/')?.as_bytes();
         while let Some(end) = rest.iter().position(|byte| *byte == b'/') {
             let (name, below) = rest.split_at(end);
             at = self.child(at, name)?;
             rest = below.get(1..).unwrap_or_default();
         }
-        self.child(at, rest)
+        Some((at, rest))
+    }
+
+    /// Like [`NodeStore::find`] for each of up to [`GROUP_PATHS`] paths.
+    ///
+    /// A lookup reads the index, then the node and then its name, and in a large tree each of these misses the
+    /// cache. Taking each step for all paths lets the processor overlap the misses. Consecutive siblings also share
+    /// the walk to their parent.
+    pub(super) fn find_group<'p>(&self, paths: impl Iterator<Item = &'p str>) -> [Option<u32>; GROUP_PATHS] {
+        let mut ids = [None; GROUP_PATHS];
+        let mut keys = [None; GROUP_PATHS];
+        let mut parent = ROOT;
+        let mut prefix: &[u8] = b"/";
+        for (at, path) in paths.enumerate() {
+            if matches!(path, "" | "/") {
+                ids[at] = Some(ROOT);
+                continue;
+            }
+            let sibling = path.as_bytes().strip_prefix(prefix).filter(|name| !has_slash(name));
+            if let Some((id, name)) = sibling.map(|name| (parent, name)).or_else(|| self.walk_to_parent(path))
+            {
+                parent = id;
+                prefix = &path.as_bytes()[..path.len() - name.len()];
+                keys[at] = Some((parent, name, self.index.hash(parent, name)));
+            }
+        }
+        let mut candidates = [None; GROUP_PATHS];
+        for (candidate, &(_, _, hash)) in candidates.iter_mut().zip(keys.iter().flatten()) {
+            *candidate = self.index.find(hash, |_| true);
+        }
+        for &id in candidates.iter().flatten() {
+            std::hint::black_box(self.name(id).last().copied());
+        }
+        for (id, key) in ids.iter_mut().zip(&keys) {
+            if let Some((parent, name, hash)) = *key {
+                *id = self.child_by_hash(parent, name, hash);
+            }
+        }
+        ids
     }
 
     /// Like [`NodeStore::find`], but resolves the parent through the parent cache. Used for writes.
@@ -520,6 +569,11 @@ impl NodeStore {
             list.shrink_to(list.len() * 2);
         }
     }
+}
+
+/// Does not stop at the first slash, so that the compiler can compare many bytes at once.
+fn has_slash(text: &[u8]) -> bool {
+    text.iter().fold(false, |found, byte| found | (*byte == b'/'))
 }
 
 /// Converts a path assembled from node names to a `String`. Names are always valid UTF-8, so the lossy

@@ -196,6 +196,31 @@ mod tests {
     use super::*;
 
     #[test]
+    fn looking_up_many_paths_finds_the_same_nodes_whatever_precedes_them() {
+        let tree = Tree::new(TreeConfig::default());
+        let tops = [
+            "",
+            "/",
+            "zookeeper",
+            "/zookeeper",
+            "//zookeeper",
+            "/zookeeper/",
+            "/zookeeper/quota",
+            "/missing",
+        ];
+        let paths: Vec<String> = tops
+            .iter()
+            .flat_map(|top| ["", "/", "/config", "/quota", "/missing"].map(|tail| format!("{top}{tail}")))
+            .collect();
+        let pairs: Vec<&str> =
+            paths.iter().flat_map(|a| paths.iter().flat_map(move |b| [a.as_str(), b])).collect();
+        let id = |node: Option<NodeView<'_>>| node.map(|node| node.id());
+        let found: Vec<_> =
+            tree.get_each(pairs.iter(), |path| path).map(|(path, node)| (path, id(node))).collect();
+        assert_eq!(found, pairs.iter().map(|path| (path, id(tree.get(path)))).collect::<Vec<_>>());
+    }
+
+    #[test]
     fn a_path_buffer_follows_changes_of_name_and_parent() {
         let tree = Tree::new(TreeConfig::default());
         let mut paths = PathBuffer::default();

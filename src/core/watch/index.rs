@@ -15,6 +15,9 @@ const SHARDS: usize = 1024;
 /// A shard is shrunk only if its capacity is greater than this.
 const SHRINK_THRESHOLD: usize = 64;
 
+/// Number of entries that are [prefetched](Index::prefetch) together.
+pub(super) const PREFETCHED: usize = 32;
+
 #[derive(Clone, Copy, Debug)]
 struct TaggedRecord {
     number: u32,
@@ -54,6 +57,15 @@ impl Index {
         let tag = hash as u32;
         let found = self.shards[shard(hash)].find(spread(tag), |e| e.tag == tag && is(e.number));
         found.map(|e| e.number)
+    }
+
+    /// Brings an entry into the processor's cache.
+    ///
+    /// Connections' threads add watches and the core's thread removes them, so even in a small index most lookups
+    /// miss the cache. The processor overlaps the misses of a short loop that writes nothing to the index.
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u64) {
+        std::hint::black_box(self.find(hash, |_| true));
     }
 
     /// Inserts a record number. The caller must ensure that its key is not in the index yet.

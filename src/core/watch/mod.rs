@@ -27,11 +27,11 @@ pub use table::WATCH_BYTES;
 use crate::proto::{EventKind, WatcherType};
 use crate::types::ConnId;
 use foldhash::fast::FixedState;
-use index::Index;
+use index::{Index, PREFETCHED};
 use slab::Slab;
 use std::hash::BuildHasher;
 use std::num::NonZeroU8;
-use table::{ConnWatches, WatchTable, Watcher, mode};
+use table::{ConnWatches, HashedPath, WatchTable, Watcher, mode};
 
 /// The watches of a closed connection are freed gradually. This is the number that are freed each time a
 /// watch or a connection is removed. Each takes about 1.5 microseconds. A connection with only a few watches
@@ -126,6 +126,29 @@ impl Watches {
     pub fn add(&mut self, conn: ConnId, path: &str, kind: WatchKind) {
         self.sweep(self.sweep_per_removal.min(WATCHES_SWEPT_PER_ADD));
         let watcher = self.watcher(conn);
+        self.add_to_tables(watcher, HashedPath::new(&self.state, path), kind);
+    }
+
+    /// Like [`Watches::add`] for each of `watches`, but faster.
+    pub(crate) fn add_all(&mut self, conn: ConnId, watches: &[(&str, WatchKind)]) {
+        for group in watches.chunks(PREFETCHED) {
+            self.sweep(group.len() * self.sweep_per_removal.min(WATCHES_SWEPT_PER_ADD));
+            let watcher = self.watcher(conn);
+            let mut paths = [HashedPath::default(); PREFETCHED];
+            for (path, (text, _)) in paths.iter_mut().zip(group) {
+                *path = HashedPath::new(&self.state, text);
+            }
+            for (&path, &(_, kind)) in paths.iter().zip(group) {
+                let table = if kind == WatchKind::Child { &self.child } else { &self.data };
+                table.prefetch(path);
+            }
+            for (&path, &(_, kind)) in paths.iter().zip(group) {
+                self.add_to_tables(watcher, path, kind);
+            }
+        }
+    }
+
+    fn add_to_tables(&mut self, watcher: u32, path: HashedPath<'_>, kind: WatchKind) {
         let (data, child) = match kind {
             WatchKind::Data => (mode::STANDARD, 0),
             WatchKind::Child => (0, mode::STANDARD),
@@ -184,15 +207,19 @@ impl Watches {
     /// Frees up to `limit` watches of dead connections, and returns whether more remain. The owner should
     /// call this periodically until it returns `false`.
     pub(crate) fn sweep(&mut self, limit: usize) -> bool {
-        for _ in 0..limit {
-            let Some(&watcher) = self.dead.last() else { return false };
-            self.swept += 1;
-            let taken = self.data.drop_first(&mut self.conns, watcher)
-                || self.child.drop_first(&mut self.conns, watcher);
-            if !taken {
+        let mut left = limit;
+        while left > 0
+            && let Some(&watcher) = self.dead.last()
+        {
+            let mut steps = self.data.sweep(&mut self.conns, watcher, left);
+            steps += self.child.sweep(&mut self.conns, watcher, left - steps);
+            if steps == 0 {
                 self.conns.remove(watcher);
                 self.dead.pop();
+                steps = 1;
             }
+            self.swept += steps as u64;
+            left -= steps;
         }
         !self.dead.is_empty()
     }

@@ -6,13 +6,14 @@
 //!
 //! # Invariants
 //!
-//! * Every watch is in the list of its path, in the list of its connection, and in the index by (path,
-//!   connection).
+//! * Every watch is in the list of its path and in the list of its connection.
+//! * A watch is in the index by (path, connection) unless it is the first of its path. Most paths have only one
+//!   watch, and need no entry.
 //! * A path is removed together with its last watch.
 //! * The watches of a dead connection are excluded from the watch counts, but stay in the lists until
-//!   [`WatchTable::drop_first`] removes them.
+//!   [`WatchTable::sweep`] removes them.
 
-use super::index::Index;
+use super::index::{Index, PREFETCHED};
 use super::slab::{NONE, Slab, SlabSlot};
 use crate::types::{ConnId, mutant};
 use foldhash::fast::FixedState;
@@ -98,6 +99,20 @@ struct Path {
 
 const _: () = assert!(size_of::<SlabSlot<Path>>() <= 24);
 
+/// A path with its hash, which is valid for every table with the same seed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct HashedPath<'a> {
+    text: &'a str,
+    hash: u64,
+}
+
+impl<'a> HashedPath<'a> {
+    #[inline]
+    pub(super) fn new(state: &FixedState, text: &'a str) -> HashedPath<'a> {
+        HashedPath { text, hash: hash_text(state, text) }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct WatchTable {
     /// The index of this table in [`Watcher::held`].
@@ -152,9 +167,21 @@ impl WatchTable {
         self.listed
     }
 
+    /// Brings the index entry of a path into the processor's cache.
+    #[inline]
+    pub(super) fn prefetch(&self, path: HashedPath<'_>) {
+        self.by_text.prefetch(path.hash);
+    }
+
     /// Adds `modes` to a live connection's watch on a path, creating the watch if necessary.
-    pub(super) fn add(&mut self, conns: &mut Slab<Watcher>, conn: u32, text: &str, modes: NonZeroU8) {
-        let path = self.path_of(text);
+    pub(super) fn add(
+        &mut self,
+        conns: &mut Slab<Watcher>,
+        conn: u32,
+        path: HashedPath<'_>,
+        modes: NonZeroU8,
+    ) {
+        let path = self.path_of(path);
         let held = &mut conns[conn].held[self.side];
         let before = match self.pair(path, conn) {
             Some(watch) => {
@@ -207,14 +234,18 @@ impl WatchTable {
         held.listed = false;
     }
 
-    /// Removes one watch of a dead connection. Returns `false` if the connection has no watches left in this
-    /// table.
-    pub(super) fn drop_first(&mut self, conns: &mut Slab<Watcher>, conn: u32) -> bool {
-        let first = conns[conn].held[self.side].first;
-        if first != NONE {
-            self.drop_watch(conns, first);
+    /// Removes a few watches of a dead connection, but not more than `limit`, and returns their number.
+    pub(super) fn sweep(&mut self, conns: &mut Slab<Watcher>, conn: u32, limit: usize) -> usize {
+        let count = conns[conn].held[self.side].count().min(limit).min(PREFETCHED);
+        let mut freed = [None; PREFETCHED];
+        for entry in &mut freed[..count] {
+            let first = conns[conn].held[self.side].first;
+            *entry = self.drop_watch(conns, first).map(|path| (self.free_path(path), path));
         }
-        first != NONE
+        let freed = freed[..count].iter().flatten();
+        freed.clone().for_each(|&(hash, _)| self.by_text.prefetch(hash));
+        freed.for_each(|&(hash, path)| self.by_text.remove(hash, path));
+        count
     }
 
     /// Calls `deliver` for each watcher of a path and for each recursive watcher of its ancestors, and removes
@@ -310,10 +341,6 @@ impl WatchTable {
         Some(&self.paths[watch.path].text)
     }
 
-    fn hash_text(state: &FixedState, text: &str) -> u64 {
-        hash_tail(state, chained_blocks(state, text).last(), text)
-    }
-
     fn hash_pair(state: &FixedState, path: u32, conn: u32) -> u64 {
         let mut h = state.build_hasher();
         h.write_u64(u64::from(path) << 32 | u64::from(conn));
@@ -324,10 +351,18 @@ impl WatchTable {
         if self.by_text.len() == 0 {
             return None;
         }
-        self.by_text.find(Self::hash_text(&self.state, text), |p| *self.paths[p].text == *text)
+        self.find_hashed(HashedPath::new(&self.state, text))
+    }
+
+    fn find_hashed(&self, path: HashedPath<'_>) -> Option<u32> {
+        self.by_text.find(path.hash, |p| *self.paths[p].text == *path.text)
     }
 
     fn pair(&self, path: u32, conn: u32) -> Option<u32> {
+        let first = self.paths[path].first;
+        if self.watches.get(first)?.conn == conn {
+            return Some(first);
+        }
         let is = |w: u32| (self.watches[w].path, self.watches[w].conn) == (path, conn);
         self.by_pair.find(Self::hash_pair(&self.state, path, conn), is)
     }
@@ -337,14 +372,14 @@ impl WatchTable {
     }
 
     /// Returns the record number of a path, creating the record if necessary.
-    fn path_of(&mut self, text: &str) -> u32 {
-        if let Some(path) = self.find_path(text) {
-            return path;
+    fn path_of(&mut self, path: HashedPath<'_>) -> u32 {
+        if let Some(number) = self.find_hashed(path) {
+            return number;
         }
-        self.bytes += PATH_BYTES + text.len() as u64;
-        let path = self.paths.insert(Path { text: text.into(), first: NONE, last: NONE });
-        self.by_text.insert(Self::hash_text(&self.state, text), path);
-        path
+        self.bytes += PATH_BYTES + path.text.len() as u64;
+        let number = self.paths.insert(Path { text: path.text.into(), first: NONE, last: NONE });
+        self.by_text.insert(path.hash, number);
+        number
     }
 
     fn new_watch(&mut self, held: &mut ConnWatches, path: u32, conn: u32, modes: NonZeroU8) {
@@ -361,7 +396,10 @@ impl WatchTable {
         let number = self.watches.insert(watch);
         match on.last {
             NONE => on.first = number,
-            last => self.watches[last].path_after = number,
+            last => {
+                self.watches[last].path_after = number;
+                self.by_pair.insert(Self::hash_pair(&self.state, path, conn), number);
+            }
         }
         on.last = number;
         if held.first != NONE {
@@ -371,7 +409,6 @@ impl WatchTable {
         held.watches += 1;
         held.bytes += WATCH_BYTES + PATH_BYTES + on.text.len() as u64;
         self.bytes += WATCH_BYTES;
-        self.by_pair.insert(Self::hash_pair(&self.state, path, conn), number);
     }
 
     /// Removes `modes` from a watch of a live connection, and removes the watch if it has no modes left.
@@ -385,16 +422,24 @@ impl WatchTable {
             Some(rest) => watch.modes = rest,
             None => {
                 self.live -= 1;
-                self.drop_watch(conns, number);
+                if let Some(path) = self.drop_watch(conns, number) {
+                    let hash = self.free_path(path);
+                    self.by_text.remove(hash, path);
+                }
             }
         }
     }
 
-    /// Unlinks a watch from both lists and from the index, and frees it.
-    fn drop_watch(&mut self, conns: &mut Slab<Watcher>, number: u32) {
-        let Watch { path, conn, .. } = self.watches[number];
-        self.by_pair.remove(Self::hash_pair(&self.state, path, conn), number);
+    /// Unlinks a watch from both lists and from the index, and frees it. Returns its path if that has no watch
+    /// left, and must be removed as well.
+    fn drop_watch(&mut self, conns: &mut Slab<Watcher>, number: u32) -> Option<u32> {
         let watch = self.watches.remove(number);
+        let Watch { path, conn, .. } = watch;
+        if watch.path_before != NONE {
+            self.by_pair.remove(Self::hash_pair(&self.state, path, conn), number);
+        } else if let Some(new_first) = self.watches.get(watch.path_after) {
+            self.by_pair.remove(Self::hash_pair(&self.state, path, new_first.conn), watch.path_after);
+        }
         // Keep the cursor of a listing in progress valid.
         if self.cursor == number {
             self.cursor = watch.conn_after;
@@ -419,15 +464,14 @@ impl WatchTable {
             NONE => on.last = watch.path_before,
             after => self.watches[after].path_before = watch.path_before,
         }
-        if on.first == NONE {
-            self.drop_path(path);
-        }
+        (on.first == NONE).then_some(path)
     }
 
-    fn drop_path(&mut self, path: u32) {
+    /// Frees the record of a path. Returns the hash with which the caller must remove it from `by_text`.
+    fn free_path(&mut self, path: u32) -> u64 {
         let gone = self.paths.remove(path);
         self.bytes -= PATH_BYTES + gone.text.len() as u64;
-        self.by_text.remove(Self::hash_text(&self.state, &gone.text), path);
+        hash_text(&self.state, &gone.text)
     }
 }
 
@@ -437,12 +481,23 @@ impl WatchTable {
     pub(super) fn capacity(&self) -> usize {
         self.watches.capacity() + self.paths.capacity()
     }
+
+    /// Asserts that the index by (path, connection) has an entry for all watches but the first of each path.
+    pub(super) fn check_pairs(&self) {
+        let watches = (0..self.watches.end()).filter_map(|number| self.watches.get(number));
+        assert_eq!(self.by_pair.len(), watches.count() - self.paths());
+    }
 }
 
 /// Block size for hashing paths, in bytes. A path is hashed as a chain of full blocks, followed by the
 /// remaining tail. The ancestors of a path share its leading blocks, so hashing all of them takes linear
 /// instead of quadratic time in the length of the path.
 const HASH_BLOCK: usize = 128;
+
+#[inline]
+fn hash_text(state: &FixedState, text: &str) -> u64 {
+    hash_tail(state, chained_blocks(state, text).last(), text)
+}
 
 /// Returns, for each complete block of `text`, the hash of everything up to the end of that block.
 fn chained_blocks(state: &FixedState, text: &str) -> impl Iterator<Item = u64> {

@@ -120,6 +120,8 @@ impl Naive {
     fn compare(&self, watches: &mut Watches, batch: usize) {
         assert_eq!(watches.count(), self.data.len() + self.child.len());
         assert_eq!(watches.is_empty(), watches.count() == 0);
+        watches.data.check_pairs();
+        watches.child.check_pairs();
         let pairs: BTreeSet<(String, u64)> = self.data.keys().cloned().collect();
         let by_path = listed(watches, Listing::by_path(), batch);
         let path = |entry: &ListingEntry| matches!(entry, ListingEntry::Path(_));
@@ -172,6 +174,7 @@ fn paired(entries: &[ListingEntry], path_first: bool) -> BTreeSet<(String, u64)>
 #[derive(Clone, Debug)]
 enum Step {
     Add(u64, String, WatchKind),
+    AddAll(u64, Vec<(String, WatchKind)>),
     Trigger(EventKind, String),
     Check(u64, String, WatcherType),
     Remove(u64, String, WatcherType),
@@ -198,6 +201,8 @@ fn any_step() -> impl Strategy<Value = Step> {
     ]);
     let types = || prop::sample::select((1..=5).filter_map(WatcherType::from_number).collect::<Vec<_>>());
     prop_oneof![
+        1 => (0u64..4, prop::collection::vec((path(), kind.clone()), 0..PREFETCHED + 5))
+            .prop_map(|(c, all)| Step::AddAll(c, all)),
         10 => (0u64..4, path(), kind).prop_map(|(c, p, k)| Step::Add(c, p, k)),
         6 => (event, path()).prop_map(|(k, p)| Step::Trigger(k, p)),
         2 => (0u64..4, path(), types()).prop_map(|(c, p, t)| Step::Check(c, p, t)),
@@ -223,6 +228,11 @@ proptest! {
                 Step::Add(c, p, k) => {
                     watches.add(ConnId(c), &p, k);
                     naive.add(c, &p, k);
+                }
+                Step::AddAll(c, all) => {
+                    let all: Vec<_> = all.iter().map(|(p, k)| (p.as_str(), *k)).collect();
+                    watches.add_all(ConnId(c), &all);
+                    all.iter().for_each(|(p, k)| naive.add(c, p, *k));
                 }
                 Step::Trigger(k, p) => {
                     let mut notified = Vec::new();

@@ -76,7 +76,17 @@ pub(crate) fn readable_node<'s>(
     ask: &ReadRequest<'_>,
     path: &str,
 ) -> Result<NodeView<'s>, Code> {
-    let node = store.tree.get(path).ok_or(Code::NoNode)?;
+    check_readable(shared, ask, store.tree.get(path))
+}
+
+/// Like [`readable_node`], for a znode that the caller has looked up.
+#[inline]
+pub(crate) fn check_readable<'s>(
+    shared: &Shared,
+    ask: &ReadRequest<'_>,
+    node: Option<NodeView<'s>>,
+) -> Result<NodeView<'s>, Code> {
+    let node = node.ok_or(Code::NoNode)?;
     if has_permission(shared, ask, node.acl(), rule(ask.op).bits()) { Ok(node) } else { Err(Code::NoAuth) }
 }
 

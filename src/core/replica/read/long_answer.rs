@@ -7,14 +7,14 @@
 //! still run. Watch flags on the parts are ignored. A multi-read whose reply grows beyond [`OUTGOING_HARD`]
 //! fails with `MarshallingError`, and one that exceeds a `multiRead.*` limit with `BadArguments`.
 
-use super::ask::{ReadRequest, readable_node, write_data};
+use super::ask::{ReadRequest, check_readable, write_data};
 use crate::error::Code;
 use crate::jute::Writer;
 use crate::jute::records::write_stat;
 use crate::limits::{
     ACL_ENTRIES_PER_UNIT, BYTES_PER_UNIT, OUTGOING_HARD, READS_PER_PART, SHARED_VALUE_BYTES,
 };
-use crate::proto::{MULTI_END, MultiCursor, OpCode, Request, write_multi_end, write_multi_header};
+use crate::proto::{MultiCursor, OpCode, Request, write_multi_end, write_multi_error, write_multi_header};
 use crate::replica::audit::DeniedParts;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
@@ -54,12 +54,8 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
 /// limit, so its own cost is bounded too.
 fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
     let identities = ask.conn.identities().len();
-    let mut cursor = MultiCursor::default();
     let mut size = 0;
-    while size <= most
-        && let Ok(Some(part)) = cursor.next(ask.record)
-    {
-        let node = part.request.path().and_then(|path| store.tree.get(path));
+    store.tree.get_each(MultiCursor::default().reads(ask.record), |part| &part.path).any(|(part, node)| {
         size += 1 + node.map_or(0, |node| match part.op {
             OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_PER_UNIT,
             _ => node.data_len() / BYTES_PER_UNIT,
@@ -67,8 +63,8 @@ fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
         // A permission check takes longer with a long ACL or many identities, even if the reply is small.
         size +=
             node.map_or(0, |node| READS_PER_PART * ((node.acl().len() + identities) / ACL_ENTRIES_PER_UNIT));
-    }
-    size > most
+        size > most
+    })
 }
 
 /// A reply that is being built piece by piece, with the position at which the next piece continues.
@@ -214,95 +210,110 @@ impl LongAnswer {
         let start = out.len();
         let multi_read = shared.config.memory.multi_read;
         let mut size = 0;
+        let mut parts = store.tree.get_each(self.part.reads(ask.record), |part| &part.path);
         while size < most {
-            // Decode with a copy of the cursor. If this piece ends in the middle of a listing, the next piece
-            // has to decode the same part again.
-            let mut next = self.part;
-            let Some(part) = next.next(ask.record).map_err(|_| Code::MarshallingError)? else {
+            let Some((part, node)) = parts.next() else {
+                if !self.part.is_at_end(ask.record) {
+                    return Err(Code::MarshallingError);
+                }
                 write_multi_end(out);
                 return Ok(true);
             };
-            if multi_read.max_ops.is_some_and(|limit| next.count() > limit) {
+            if multi_read.max_ops.is_some_and(|limit| part.next.count() > limit) {
                 return Err(Code::BadArguments);
             }
-            let (Request::GetData { path, .. } | Request::GetChildren { path, .. }) = &part.request else {
-                return Err(Code::MarshallingError);
-            };
             // A small request can ask for the same large znode many times, so the size of the reply needs its
             // own limit, which is checked before each new part.
             if self.child.is_none() && self.len + out.len() - start > OUTGOING_HARD {
                 return Err(Code::MarshallingError);
             }
             let checked = ask.checks.cost();
-            size +=
-                self.write_part(shared, store, &ReadRequest { op: part.op, ..*ask }, path, most - size, out);
+            let part_ask = ReadRequest { op: part.op, ..*ask };
+            size += match self.permitted_node(shared, &part_ask, &part.path, node) {
+                Ok(node) if part.op == OpCode::GetData => self.write_value(shared, &node, out),
+                Ok(node) => self.write_listing(shared, store, &node, most - size, out),
+                Err(code) => self.write_error(shared, &part_ask, &part.path, code, out),
+            };
             if multi_read.max_response_bytes.is_some_and(|limit| self.payload > limit) {
                 return Err(Code::BadArguments);
             }
             // Count the part's ACL check towards the size of the piece.
             size += READS_PER_PART * (ask.checks.cost() - checked) as usize;
-            if self.child.is_none() {
-                self.part = next;
+            // If this piece ends in the middle of a listing, the next piece starts with the same part.
+            if self.child.is_some() {
+                break;
             }
+            self.part = part.next;
         }
         Ok(false)
     }
 
-    /// Writes a znode's data and stat. In a long reply, large data becomes a shared piece of its own.
-    fn write_value(&mut self, shared: &Shared, node: &NodeView<'_>, out: &mut Vec<u8>) {
-        let is_in_pieces = self.zxid.is_some();
-        if !is_in_pieces || node.data_len() < SHARED_VALUE_BYTES || shared.config.output_pressure.is_none() {
-            return write_data(node, out);
-        }
-        let value = node.shared_data();
-        Writer::new(out).length(value.len());
-        self.len += out.len() + value.len();
-        self.reused += value.len();
-        self.pieces.extend([std::mem::take(out).into(), value]);
-        write_stat(&mut Writer::new(out), &node.stat());
-    }
-
-    /// Writes the result of one part. A listing stops after about `most` units and continues in the next
-    /// piece. Returns the number of units used.
-    fn write_part(
-        &mut self,
+    /// Returns the znode of a part if it exists, and its ACL and the policies let the caller read it.
+    fn permitted_node<'s>(
+        &self,
         shared: &Shared,
-        store: &Store,
         ask: &ReadRequest<'_>,
         path: &str,
-        most: usize,
-        out: &mut Vec<u8>,
-    ) -> usize {
-        let found = readable_node(shared, store, ask, path);
+        node: Option<NodeView<'s>>,
+    ) -> Result<NodeView<'s>, Code> {
+        let found = check_readable(shared, ask, node);
         let acl_refuses = matches!(found, Err(Code::NoAuth));
         // A listing that has begun must be completed, even if the policies have changed since.
         let is_permitted = self.child.is_some() || ask.conn.policy_permits_read(shared, path, acl_refuses);
-        let found = if is_permitted { found } else { Err(Code::NoAuth) };
-        let node = match found {
-            Ok(node) => node,
-            Err(code) => {
-                // A failed part is encoded as in a multi: a header with the type -1, followed by the error
-                // code.
-                write_multi_header(out, MULTI_END, code.number());
-                Writer::new(out).i32(code.number());
-                if !shared.audited() {
-                    return 1;
-                }
-                // Auditing the refusal makes this part more expensive than a plain error result.
-                self.denied.refused(shared, ask, path, code);
-                return READS_PER_PART;
-            }
-        };
-        if ask.op == OpCode::GetData {
-            write_multi_header(out, ask.op.number(), 0);
-            self.write_value(shared, &node, out);
-            self.payload += node.data_len();
-            return 1 + node.data_len() / BYTES_PER_UNIT;
+        if is_permitted { found } else { Err(Code::NoAuth) }
+    }
+
+    /// Writes the result of a part that has failed, and returns the number of units used.
+    fn write_error(
+        &mut self,
+        shared: &Shared,
+        ask: &ReadRequest<'_>,
+        path: &str,
+        code: Code,
+        out: &mut Vec<u8>,
+    ) -> usize {
+        write_multi_error(out, code.number());
+        if !shared.audited() {
+            return 1;
         }
+        // Auditing the refusal makes this part more expensive than a plain error result.
+        self.denied.refused(shared, ask, path, code);
+        READS_PER_PART
+    }
+
+    /// Writes the result of a `getData`, and returns the number of units used. In a long reply, large data becomes
+    /// a shared piece of its own.
+    fn write_value(&mut self, shared: &Shared, node: &NodeView<'_>, out: &mut Vec<u8>) -> usize {
+        write_multi_header(out, OpCode::GetData.number(), 0);
+        self.payload += node.data_len();
+        let is_in_pieces = self.zxid.is_some();
+        if !is_in_pieces || node.data_len() < SHARED_VALUE_BYTES || shared.config.output_pressure.is_none() {
+            write_data(node, out);
+        } else {
+            let value = node.shared_data();
+            Writer::new(out).length(value.len());
+            self.len += out.len() + value.len();
+            self.reused += value.len();
+            self.pieces.extend([std::mem::take(out).into(), value]);
+            write_stat(&mut Writer::new(out), &node.stat());
+        }
+        1 + node.data_len() / BYTES_PER_UNIT
+    }
+
+    /// Writes the result of a `getChildren`, and returns the number of units used. It stops after about `most`
+    /// units and continues in the next piece.
+    fn write_listing(
+        &mut self,
+        shared: &Shared,
+        store: &Store,
+        node: &NodeView<'_>,
+        most: usize,
+        out: &mut Vec<u8>,
+    ) -> usize {
         // The header and the child count are written only at the start of a listing, not when a piece
         // continues one.
         let first = self.child.unwrap_or_else(|| {
-            write_multi_header(out, ask.op.number(), 0);
+            write_multi_header(out, OpCode::GetChildren.number(), 0);
             Writer::new(out).length(node.child_count());
             0
         });

@@ -21,8 +21,8 @@ use crate::auth::masked;
 use crate::auth::policy::report::REPORT_PATH;
 use crate::auth::rules::{VIEW_HASHES_PERMISSION, rule};
 use crate::error::Code;
+use crate::jute::Writer;
 use crate::jute::records::{write_acls, write_stat};
-use crate::jute::{Reader, Writer};
 use crate::proto::{
     AddWatchMode, FrameBuilder, MultiCursor, MultiOp, OpCode, ReplyHeader, Request, error_reply, xid,
 };
@@ -45,8 +45,11 @@ pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now:
     // server with an older state can refuse the connection.
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
     let zxid = Zxid(store.tree.last_zxid().0 + ahead);
-    let mut r = Reader::new(ask.record);
-    let decoded = Request::decode(ask.op, &mut r).map_err(|_| Code::MarshallingError);
+    let decoded = match ask.op {
+        // `LongAnswer` decodes the parts as it answers them.
+        OpCode::MultiRead => Ok(Request::MultiRead(Vec::new())),
+        op => Request::of_record(op, ask.record).ok_or(Code::MarshallingError),
+    };
     let reply_xid = if ask.op == OpCode::Ping { xid::PING } else { ask.xid };
     // A `getChildren` on a very large parent is answered from shared buffers instead of a copy of all names.
     let listing =

@@ -73,7 +73,7 @@ impl WatchList {
     }
 }
 
-fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (WatchList, &'l str)> {
+fn each_watch<'l>(lists: &'l SetWatches<'_>) -> impl Iterator<Item = (WatchList, &'l str)> + Clone {
     let of = |paths: &'l [Cow<'_, str>], list| paths.iter().map(move |path| (list, &**path));
     of(&lists.data, WatchList::Data)
         .chain(of(&lists.exist, WatchList::Exist))
@@ -93,9 +93,12 @@ pub(crate) struct RemainingWatches {
 impl RemainingWatches {
     /// Processes the next batch of paths, and returns the units of work done.
     pub(crate) fn set_next_batch(&mut self, shared: &Shared, store: &Store, conn: &Conn) -> usize {
-        let work = conn.push(|out| set_batch(shared, store, conn, self.seen, &mut self.paths, out));
+        let paths = self.paths.as_slice().iter().map(|(list, path)| (*list, &**path));
+        let batch = conn.push(|out| set_batch(shared, store, conn, self.seen, paths, out));
         // If the connection is closed it needs no watches, so the batch is just dropped.
-        work.unwrap_or_else(|| self.paths.by_ref().take(WATCHES_SET_AT_ONCE).count())
+        let BatchSize { paths, acl_work } =
+            batch.unwrap_or(BatchSize { paths: WATCHES_SET_AT_ONCE, acl_work: 0 });
+        self.paths.by_ref().take(paths).count() + acl_work
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -127,12 +130,10 @@ pub(crate) fn begin(
         if is_closing(conn) {
             return None;
         }
-        let before = all.size_hint().0;
-        let work = conn.push(|out| set_batch(shared, &store, conn, seen, &mut all, out))?;
-        let handled = before - all.size_hint().0;
-        // Each path counts as one unit of work. Anything above that is the cost of the ACL checks.
-        conn.charge_acl_work((work - handled) as u64);
-        if handled < WATCHES_SET_AT_ONCE {
+        let batch = conn.push(|out| set_batch(shared, &store, conn, seen, all.clone(), out))?;
+        all.nth(batch.paths - 1);
+        conn.charge_acl_work(batch.acl_work as u64);
+        if batch.paths < WATCHES_SET_AT_ONCE {
             // Either no path is left, or long ACLs have ended the batch early. In the second case leave the
             // rest to the core, which can spread the work over several steps. This thread cannot yield here.
             break;
@@ -143,26 +144,32 @@ pub(crate) fn begin(
     Some(Box::new(RemainingWatches { seen, paths: paths.into_iter() }))
 }
 
-/// Processes one batch of paths. For each path, either queues the event that the client missed or registers
-/// the watch. Returns the units of work done.
-fn set_batch(
+/// The work that [`set_batch`] has done. Each path counts as one unit.
+struct BatchSize {
+    paths: usize,
+    acl_work: usize,
+}
+
+/// Processes one batch from the front of `paths`. For each path, either queues the event that the client missed or
+/// registers the watch.
+fn set_batch<'p>(
     shared: &Shared,
     store: &Store,
     conn: &Conn,
     seen: i64,
-    paths: &mut impl Iterator<Item = (WatchList, impl AsRef<str>)>,
+    paths: impl Iterator<Item = (WatchList, &'p str)>,
     out: &mut Vec<u8>,
-) -> usize {
-    let mut watches = shared.watches.lock();
-    let mut work = 0;
-    while work < WATCHES_SET_AT_ONCE
-        && let Some((list, path)) = paths.next()
-    {
-        work += 1;
-        let path = path.as_ref();
-        let node = store.tree.get(path);
+) -> BatchSize {
+    let paths = paths.take(WATCHES_SET_AT_ONCE);
+    let mut restored = Vec::with_capacity(paths.size_hint().0);
+    let mut size = BatchSize { paths: 0, acl_work: 0 };
+    for ((list, path), node) in store.tree.get_each(paths, |(_, path)| path) {
+        if size.paths + size.acl_work >= WATCHES_SET_AT_ONCE {
+            break;
+        }
+        size.paths += 1;
         let Some(kind) = list.missed_event(node.as_ref(), seen) else {
-            watches.add(conn.id, path, list.kind());
+            restored.push((path, list.kind()));
             continue;
         };
         // The missed event has used up this one-shot watch, so no watch is registered. The event is sent only
@@ -170,7 +177,7 @@ fn set_batch(
         // event for later. A deleted znode has no ACL, so only the policies apply to it.
         let acl = node.map(|node| node.acl().clone()).unwrap_or_default();
         let event = NodeChange { kind, path: path.into(), acl, zxid: NO_ZXID };
-        let is_allowed = conn.may_be_notified(shared, &event, &mut work);
+        let is_allowed = conn.may_be_notified(shared, &event, &mut size.acl_work);
         if !is_allowed {
             shared.note(&Event::Fired { kind, notified: 0, withheld: 1, bytes: 0 });
         } else if !mutant::on("set-watches-silent") {
@@ -180,5 +187,6 @@ fn set_batch(
             shared.note(&Event::Fired { kind, notified: 1, withheld: 0, bytes: out.len() - before });
         }
     }
-    work
+    shared.watches.lock().add_all(conn.id, &restored);
+    size
 }
