@@ -521,8 +521,11 @@ impl<D: Disk> MemberWorker<D> {
             DiskOp::SaveTail(ref tail) => {
                 Ok(DiskDone::TailSaved(self.worker.storage_mut().save_tail(tail).map_err(Into::into)))
             }
-            DiskOp::StoreSecret(secret) => Ok(DiskDone::SecretStored(
-                self.storage().store_secret(secret).map_err(|e| WithoutRemedy(&e).to_string().into()),
+            DiskOp::StoreSecret(ref secret) => Ok(DiskDone::SecretStored(
+                self.storage()
+                    .store_secret(**secret)
+                    .map(Box::new)
+                    .map_err(|e| WithoutRemedy(&e).to_string().into()),
             )),
             DiskOp::Truncate(to) => self.truncate(to),
             DiskOp::Install { link } => self.install(link),

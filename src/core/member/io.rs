@@ -14,6 +14,10 @@ use crate::types::{LinkId, ServerId, ServerRole, Zxid};
 use crate::zab::sites::{Promotion, PromotionReport};
 use bytes::Bytes;
 
+// Every packet and every transaction is moved several times as an input or output, and the compiler calls `memcpy` to
+// move more than 128 bytes. Box a rare variant that is larger.
+const _: () = assert!(size_of::<MemberInput>() <= 128 && size_of::<MemberOutput>() <= 128);
+
 /// An event that the I/O layer passes to a member.
 #[derive(Debug)]
 pub enum MemberInput {
@@ -24,7 +28,7 @@ pub enum MemberInput {
     Notification { from: ServerId, note: Notification },
     /// A heartbeat that arrived on an election connection. In an ensemble that spans two sites, it reports
     /// the state of the sender, which can be in either site.
-    Heartbeat { from: ServerId, heartbeat: Heartbeat },
+    Heartbeat { from: ServerId, heartbeat: Box<Heartbeat> },
     /// A question or an answer of the pre-vote that arrived on an election connection.
     Probe { from: ServerId, probe: Probe },
     /// The election connection to the given member was lost, or could not be established.
@@ -77,7 +81,7 @@ pub enum MemberOutput {
     /// Send a vote over the election connection.
     Notify { to: ServerId, note: Notification },
     /// Send a heartbeat over the election connection.
-    Heartbeat { to: ServerId, heartbeat: Heartbeat },
+    Heartbeat { to: ServerId, heartbeat: Box<Heartbeat> },
     /// Send a question or an answer of the pre-vote over the election connection.
     Probe { to: ServerId, probe: Probe },
     /// Open a link to the leader, or to a relaying follower.

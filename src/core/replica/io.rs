@@ -66,7 +66,7 @@ pub enum DiskOp {
     /// Saves the evidence of a divergence to a file. An error does not count as a disk failure.
     SaveDivergence(Box<Divergence>),
     /// Writes the automatic session secret. An error does not count as a disk failure.
-    StoreSecret(AutomaticSecret),
+    StoreSecret(Box<AutomaticSecret>),
     /// Reports where the log ends, after a role has ended. Appends that are still waiting for disk space are
     /// discarded, together with all operations between them and this one.
     Settle,
@@ -82,6 +82,8 @@ pub enum TreeSource {
     /// A snapshot that was received and installed.
     Snapshot,
 }
+
+const _: () = assert!(size_of::<DiskOp>() <= 48, "every transaction passes through several queues of these");
 
 /// The result of a [`DiskOp`].
 #[derive(Debug)]
@@ -140,7 +142,7 @@ pub enum DiskDone {
     /// The result of [`DiskOp::SaveTail`]: the path of the saved transactions.
     TailSaved(Result<PathBuf, SaveError>),
     /// The result of [`DiskOp::StoreSecret`].
-    SecretStored(Result<Durable<AutomaticSecret>, SaveError>),
+    SecretStored(Result<Box<Durable<AutomaticSecret>>, SaveError>),
     /// The result of [`DiskOp::Settle`].
     Settled {
         /// The end of the log. No write is in flight.

@@ -96,7 +96,8 @@ impl World {
     /// Delivers a notification, probe or heartbeat that has arrived at an election port.
     pub(super) fn receive_note(&mut self, from: MemberIndex, to: MemberIndex, bytes: &[u8]) {
         if let Some(heartbeat) = Heartbeat::decode(bytes) {
-            return self.send_input(to, MemberInput::Heartbeat { from: id(from), heartbeat });
+            return self
+                .send_input(to, MemberInput::Heartbeat { from: id(from), heartbeat: Box::new(heartbeat) });
         }
         if let Some(probe) = Probe::decode(bytes) {
             if !self.are_native(from, to) {

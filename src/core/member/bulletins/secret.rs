@@ -155,7 +155,7 @@ impl MemberContext {
         };
         if is_due {
             keeper.requested = Some((secret, now));
-            self.outbox.disk(DiskOp::StoreSecret(secret));
+            self.outbox.disk(DiskOp::StoreSecret(Box::new(secret)));
         }
     }
 }

@@ -11,31 +11,31 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct OpenSnapshot {
     shared: Arc<Shared>,
-    task: Option<SnapshotTask>,
+    task: Option<Box<SnapshotTask>>,
 }
 
 impl OpenSnapshot {
     /// Opens a view of the current tree. Returns `None` while a multi is partly applied.
     pub(crate) fn begin(shared: &Arc<Shared>) -> Option<OpenSnapshot> {
-        Some(OpenSnapshot { task: Some(shared.begin_snapshot()?), shared: shared.clone() })
+        Some(OpenSnapshot { task: Some(Box::new(shared.begin_snapshot()?)), shared: shared.clone() })
     }
 
     /// Takes the view out of the guard. The caller becomes responsible for closing it.
     pub fn into_parts(mut self) -> Option<(Arc<Shared>, SnapshotTask)> {
         let task = self.task.take()?;
-        Some((self.shared.clone(), task))
+        Some((self.shared.clone(), *task))
     }
 
     /// Returns the zxid of the last transaction in the snapshot.
     pub(crate) fn zxid(&self) -> Zxid {
-        self.task.as_ref().map_or(Zxid::ZERO, SnapshotTask::zxid)
+        self.task.as_deref().map_or(Zxid::ZERO, SnapshotTask::zxid)
     }
 }
 
 impl Drop for OpenSnapshot {
     fn drop(&mut self) {
         if let Some(task) = self.task.take() {
-            self.shared.end_snapshot(task);
+            self.shared.end_snapshot(*task);
         }
     }
 }

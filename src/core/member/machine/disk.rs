@@ -52,7 +52,7 @@ impl Member {
             // The report of the full disk follows, and ends the role.
             DiskDone::FilesNotKept(_) => {}
             DiskDone::SecretStored(Ok(secret)) => {
-                self.cx.secret_keeper.record_stored(secret);
+                self.cx.secret_keeper.record_stored(*secret);
                 self.cx.bulletins.review_soon();
             }
             // The write is repeated later.

@@ -181,7 +181,7 @@ impl Member {
             },
             MemberInput::Notification { from, note } => self.handle_notification(from, &note, now),
             MemberInput::Heartbeat { from, heartbeat } => {
-                self.update_sites(now, |sites| sites.handle_heartbeat(from, heartbeat, now.mono));
+                self.update_sites(now, |sites| sites.handle_heartbeat(from, *heartbeat, now.mono));
             }
             MemberInput::Probe { from, probe } => self.handle_probe(from, &probe, now),
             MemberInput::PeerLost(peer) => self.handle_peer_lost(peer, now),

@@ -150,7 +150,10 @@ impl Member {
         // A member that has withdrawn sends no heartbeats, so that the other members count it as absent.
         if let Some(heartbeat) = sites.update(own, now.mono).filter(|_| !has_withdrawn) {
             for to in sites.others() {
-                cx.outbox.push(MemberOutput::Heartbeat { to, heartbeat: sites.with_echo(heartbeat, to) });
+                cx.outbox.push(MemberOutput::Heartbeat {
+                    to,
+                    heartbeat: Box::new(sites.with_echo(heartbeat, to)),
+                });
             }
         }
     }

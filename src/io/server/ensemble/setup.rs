@@ -231,7 +231,9 @@ fn election_message(event: ElectionEvent) -> CoreMessage {
     CoreMessage::Member(match event {
         ElectionEvent::Notification { from, note } => MemberInput::Notification { from, note },
         ElectionEvent::Probe { from, probe } => MemberInput::Probe { from, probe },
-        ElectionEvent::Heartbeat { from, heartbeat } => MemberInput::Heartbeat { from, heartbeat },
+        ElectionEvent::Heartbeat { from, heartbeat } => {
+            MemberInput::Heartbeat { from, heartbeat: Box::new(heartbeat) }
+        }
         ElectionEvent::PeerLost(server) => MemberInput::PeerLost(server),
     })
 }
