@@ -44,6 +44,7 @@ impl<T> Slab<T> {
     }
 
     /// Inserts a record and returns its number.
+    #[inline(always)]
     pub(super) fn insert(&mut self, record: T) -> u32 {
         let number = match self.open.last() {
             Some(&number) => number,
@@ -77,6 +78,7 @@ impl<T> Slab<T> {
 
     /// Removes a record and returns it. A segment that becomes empty releases its memory, unless it is the
     /// one that receives the next record.
+    #[inline(always)]
     pub(super) fn remove(&mut self, number: u32) -> T {
         let at = number / SEGMENT as u32;
         let slot = number % SEGMENT as u32;

@@ -10,7 +10,7 @@ use crate::proto::OpCode;
 use crate::replica::audit;
 use crate::replica::conn::ConnPhase;
 use crate::replica::context::Context;
-use crate::replica::read::{self, long_answer};
+use crate::replica::read;
 use crate::replica::refusal::Refusal;
 use crate::replica::request::Request;
 use crate::replica::session::local;
@@ -174,11 +174,10 @@ impl Applier {
             Some(op) => {
                 let checks = AclChecks::default();
                 let ask = request.ask(op, &checks);
-                if long_answer::is_long(shared, store, &ask) {
+                if !read::answer_if_short(shared, store, &ask, cx.now.mono) {
                     // The request stays in flight until `resume_read` has built the whole reply.
                     return self.set_in_progress(InProgress::Read(LongRead::new(request, op, checks)));
                 }
-                read::answer(shared, store, &ask, cx.now.mono);
                 cx.meter.charge(checks.take_cost());
             }
         }

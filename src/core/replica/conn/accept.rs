@@ -28,7 +28,6 @@ use crate::replica::input::{Accepted, Input};
 use crate::replica::observe::Event;
 use crate::replica::read;
 use crate::replica::read::ask::{IdentitySource, ReadRequest};
-use crate::replica::read::long_answer;
 use crate::replica::read::set_watches;
 use crate::replica::refusal::Refusal;
 use crate::replica::request::Request;
@@ -170,9 +169,8 @@ fn request(
             checks,
             received,
         };
-        long = long_answer::is_long(shared, &store, &ask);
+        long = !read::answer_if_short(shared, &store, &ask, now.mono);
         if !long {
-            read::answer(shared, &store, &ask, now.mono);
             conn.charge_acl_work(checks.cost());
             return Accepted::Answered;
         }

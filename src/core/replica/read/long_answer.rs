@@ -14,7 +14,9 @@ use crate::jute::records::write_stat;
 use crate::limits::{
     ACL_ENTRIES_PER_UNIT, BYTES_PER_UNIT, OUTGOING_HARD, READS_PER_PART, SHARED_VALUE_BYTES,
 };
-use crate::proto::{MultiCursor, OpCode, Request, write_multi_end, write_multi_error, write_multi_header};
+use crate::proto::{
+    MultiCursor, OpCode, ReadPart, Request, write_multi_end, write_multi_error, write_multi_header,
+};
 use crate::replica::audit::DeniedParts;
 use crate::replica::shared::Shared;
 use crate::replica::store::Store;
@@ -29,13 +31,23 @@ fn piece_size(shared: &Shared) -> usize {
     READS_PER_PART * shared.config.batch_size("long-read-at-once")
 }
 
-/// Returns whether the request is a `getEphemerals` or a multi-read whose reply needs more than one piece.
+/// A part of a multi-read, with its znode if that exists.
+pub(super) type ResolvedPart<'a> = (ReadPart<'a>, Option<NodeView<'a>>);
+
+/// Returns `None` if the request is a `getEphemerals` or a multi-read whose reply needs more than one piece.
+/// Otherwise returns its parts, which only a multi-read has, so that they need not be looked up again.
 #[inline]
-pub(crate) fn is_long(shared: &Shared, store: &Store, ask: &ReadRequest<'_>) -> bool {
+pub(super) fn parts_if_short<'a>(
+    shared: &Shared,
+    store: &'a Store,
+    ask: &ReadRequest<'a>,
+) -> Option<Vec<ResolvedPart<'a>>> {
     match ask.op {
-        OpCode::GetEphemerals => has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)),
-        OpCode::MultiRead => has_long_parts(store, ask, piece_size(shared)),
-        _ => false,
+        OpCode::GetEphemerals if has_long_ephemerals(store, ask.conn.session_id().0, piece_size(shared)) => {
+            None
+        }
+        OpCode::MultiRead => resolve_within(store, ask, piece_size(shared)),
+        _ => Some(Vec::new()),
     }
 }
 
@@ -50,12 +62,21 @@ fn has_long_ephemerals(store: &Store, session: i64, most: usize) -> bool {
         })
 }
 
-/// Returns whether answering a multi-read would cost more than `most` units. The estimate stops at that
-/// limit, so its own cost is bounded too.
-fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
+fn resolve_from<'a>(
+    store: &'a Store,
+    from: MultiCursor,
+    record: &'a [u8],
+) -> impl Iterator<Item = ResolvedPart<'a>> {
+    store.tree.get_each(from.reads(record), |part| &part.path)
+}
+
+/// Resolves the parts of a multi-read, unless answering it would cost more than `most` units. The estimate stops at
+/// that limit, so its own cost is bounded too.
+fn resolve_within<'a>(store: &'a Store, ask: &ReadRequest<'a>, most: usize) -> Option<Vec<ResolvedPart<'a>>> {
     let identities = ask.conn.identities().len();
+    let mut parts = Vec::new();
     let mut size = 0;
-    store.tree.get_each(MultiCursor::default().reads(ask.record), |part| &part.path).any(|(part, node)| {
+    for (part, node) in resolve_from(store, MultiCursor::default(), ask.record) {
         size += 1 + node.map_or(0, |node| match part.op {
             OpCode::GetChildren => node.child_count() + node.list_bytes() / BYTES_PER_UNIT,
             _ => node.data_len() / BYTES_PER_UNIT,
@@ -63,8 +84,12 @@ fn has_long_parts(store: &Store, ask: &ReadRequest<'_>, most: usize) -> bool {
         // A permission check takes longer with a long ACL or many identities, even if the reply is small.
         size +=
             node.map_or(0, |node| READS_PER_PART * ((node.acl().len() + identities) / ACL_ENTRIES_PER_UNIT));
-        size > most
-    })
+        if size > most {
+            return None;
+        }
+        parts.push((part, node));
+    }
+    Some(parts)
 }
 
 /// A reply that is being built piece by piece, with the position at which the next piece continues.
@@ -94,16 +119,17 @@ pub(crate) struct LongAnswer {
 
 impl LongAnswer {
     /// Appends the complete body of a short reply to `out`.
-    pub(crate) fn write_short(
+    pub(super) fn write_short(
         shared: &Shared,
         store: &Store,
         ask: &ReadRequest<'_>,
+        parts: Vec<ResolvedPart<'_>>,
         out: &mut Vec<u8>,
     ) -> Result<(), Code> {
         let mut answer = LongAnswer::default();
         let start = out.len();
         answer.write_head(ask.op, out);
-        answer.write(shared, store, ask, usize::MAX, out)?;
+        answer.write(shared, store, ask, parts.into_iter(), usize::MAX, out)?;
         // The number of paths precedes the paths but is known only now. Overwrite the 0 that `write_head`
         // wrote.
         if ask.op == OpCode::GetEphemerals {
@@ -126,7 +152,8 @@ impl LongAnswer {
             "the tree changed while a long reply was being built"
         );
         let mut piece = Vec::new();
-        let complete = self.write(shared, store, ask, piece_size(shared), &mut piece)?;
+        let parts = resolve_from(store, self.part, ask.record);
+        let complete = self.write(shared, store, ask, parts, piece_size(shared), &mut piece)?;
         self.len += piece.len();
         self.pieces.push(piece.into());
         Ok(complete)
@@ -146,18 +173,19 @@ impl LongAnswer {
     }
 
     /// Appends about `most` units of the reply to `out`. Returns true if the reply is now complete.
-    fn write(
+    fn write<'a>(
         &mut self,
         shared: &Shared,
         store: &Store,
         ask: &ReadRequest<'_>,
+        parts: impl Iterator<Item = ResolvedPart<'a>>,
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
         match ask.op {
             OpCode::GetEphemerals => self.write_ephemerals(store, ask, most, out),
             _ => {
-                let complete = self.write_parts(shared, store, ask, most, out);
+                let complete = self.write_parts(shared, store, ask, parts, most, out);
                 // Finish the audit of refused parts when the request ends, whether it succeeded or failed.
                 if complete != Ok(false) {
                     self.denied.finish(shared, ask);
@@ -199,18 +227,18 @@ impl LongAnswer {
         Ok(true)
     }
 
-    fn write_parts(
+    fn write_parts<'a>(
         &mut self,
         shared: &Shared,
         store: &Store,
         ask: &ReadRequest<'_>,
+        mut parts: impl Iterator<Item = ResolvedPart<'a>>,
         most: usize,
         out: &mut Vec<u8>,
     ) -> Result<bool, Code> {
         let start = out.len();
         let multi_read = shared.config.memory.multi_read;
         let mut size = 0;
-        let mut parts = store.tree.get_each(self.part.reads(ask.record), |part| &part.path);
         while size < most {
             let Some((part, node)) = parts.next() else {
                 if !self.part.is_at_end(ask.record) {

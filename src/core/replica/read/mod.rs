@@ -37,10 +37,19 @@ use crate::types::stages::StageTimes;
 use crate::types::{Instant, Zxid, mutant};
 use crate::watch::WatchKind;
 use ask::{IdentitySource, ReadRequest, add_watch, has_permission, is_closing, readable_node, write_data};
-use long_answer::LongAnswer;
+use long_answer::{LongAnswer, ResolvedPart};
 
-/// Answers a read and appends the reply to its connection's output queue.
-pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instant) {
+/// Answers a read and appends the reply to its connection's output queue. Returns false, and does nothing, if the
+/// reply is so long that it must be built as a [`LongAnswer`].
+#[must_use]
+#[inline]
+pub(crate) fn answer_if_short(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now: Instant) -> bool {
+    let Some(parts) = long_answer::parts_if_short(shared, store, ask) else { return false };
+    answer(shared, store, ask, parts, now);
+    true
+}
+
+fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, parts: Vec<ResolvedPart<'_>>, now: Instant) {
     // The reply header carries the last applied zxid. The client presents it when it reconnects, so that a
     // server with an older state can refuse the connection.
     let ahead = i64::from(ask.op == OpCode::Ping && mutant::on("ping-ahead"));
@@ -77,7 +86,7 @@ pub(crate) fn answer(shared: &Shared, store: &Store, ask: &ReadRequest<'_>, now:
             Ok(Request::GetData { path, watch }) => {
                 get_data(shared, store, ask, path, *watch, out).map(|node| large = node)
             }
-            Ok(request) => write_body(shared, store, ask, request, out),
+            Ok(request) => write_body(shared, store, ask, request, parts, out),
             Err(code) => Err(*code),
         });
         match result {
@@ -175,6 +184,7 @@ fn write_body(
     store: &Store,
     ask: &ReadRequest<'_>,
     request: &Request<'_>,
+    parts: Vec<ResolvedPart<'_>>,
     out: &mut Vec<u8>,
 ) -> Result<(), Code> {
     match request {
@@ -191,7 +201,7 @@ fn write_body(
         }
         // The caller has already checked that this reply is short enough to build in one step.
         Request::GetEphemerals { .. } | Request::MultiRead(_) => {
-            LongAnswer::write_short(shared, store, ask, out)
+            LongAnswer::write_short(shared, store, ask, parts, out)
         }
         Request::WhoAmI => {
             who_am_i(shared, ask, out);
