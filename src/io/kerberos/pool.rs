@@ -1,8 +1,8 @@
 //! The thread pool that processes SASL tokens.
 //!
 //! Authentication reads files and uses far more CPU time than a normal request, so tickets and passwords are
-//! never verified on a thread that serves connections. The pool has two queues, called lanes. Tokens from addresses with many failed
-//! authentications go to the slow lane, and all others to the normal lane.
+//! never verified on a thread that serves connections. The pool has two queues, called lanes. Tokens from
+//! addresses with many failed authentications go to the slow lane, and all others to the normal lane.
 //!
 //! # Invariants
 //!
