@@ -16,6 +16,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, V: Service> Connection<S, V> {
     pub(super) fn begin_closing(&mut self, reason: CloseReason) {
         if !self.stage.is_closing() {
             self.stage = ConnectionStage::Closing { reason, _guard: None };
+            self.set_waiting(true);
         }
     }
 

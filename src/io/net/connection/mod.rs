@@ -245,8 +245,8 @@ where
     /// connection must be closed.
     fn drive(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<CloseReason> {
         // The task is running and checks for backpressure itself, so direct writers need not wake it when the
-        // backpressure ends.
-        self.set_waiting(false);
+        // backpressure ends. A pending close has no second check that would notice their last write.
+        self.set_waiting(self.stage.is_closing());
         for _ in 0..READS_PER_POLL {
             ready!(self.poll_word(cx));
             if let Some(budget) = self.service.output_budget() {
