@@ -114,3 +114,52 @@ fn a_refused_counter_holds_up_no_other_and_uses_no_steps() {
     );
     assert_eq!(site.child_versions("/copy"), [5, 2, 0, 2, 2, 2]);
 }
+
+/// Returns a callback that loses the replies of the `number`th round with a request of this kind.
+fn lose_round(op: OpCode, number: usize) -> impl FnMut(&Round) -> Fate {
+    let mut seen = 0;
+    move |round| {
+        seen += usize::from(round.contains(op));
+        if round.contains(op) && seen == number { Fate::Unanswered } else { Fate::Answered }
+    }
+}
+
+#[test]
+fn set_acl_outlasts_a_lost_connection() {
+    let site = start(chains("app", 100, 2));
+    site.run_with("shell --server RELAY setAcl -R /t world:anyone:cdra", 0, lose_round(OpCode::SetAcl, 4));
+    assert_eq!(site.paths_with(NO_WRITE).len(), site.paths.len());
+}
+
+#[test]
+fn set_acl_succeeds_although_a_child_is_deleted_before_its_turn() {
+    let site = start(chains("lock", 3, 1));
+    let zk = &site.zk;
+    let mut changing_rounds = 0;
+    site.run_with("shell --server RELAY setAcl -R /t world:anyone:cdra", 0, |round| {
+        changing_rounds += usize::from(round.contains(OpCode::SetAcl));
+        if changing_rounds == 2 && round.contains(OpCode::SetAcl) {
+            zk.wait(zk.client().delete("/t/lock001", -1)).unwrap();
+        }
+        Fate::Answered
+    });
+}
+
+#[test]
+fn acls_that_share_a_window_with_a_refused_one_count_as_updated() {
+    let site = start(chains("leaf", 10, 1));
+    site.run("restore --from DATA --subtree /t --to /copy --server RELAY", 0);
+    site.run("shell --server RELAY setAcl -R /copy world:anyone:cdra", 0);
+    site.set_acl("/copy/leaf002", perms::READ);
+    let output = site.run("restore --from DATA --subtree /t --to /copy --overwrite --server RELAY", 1);
+    assert!(output.contains("ACLs updated: 10") && output.contains("already identical: 0"), "{output}");
+}
+
+#[test]
+fn counters_are_advanced_singly_after_a_shared_multi_has_cost_the_connection() {
+    let site = start(chains("table", 5, 1));
+    site.use_counters(&site.paths[1..]);
+    let restore = "restore --from DATA --subtree /t --to /copy --server RELAY";
+    let (output, _) = site.run_with(restore, 0, lose_round(OpCode::Multi, 2));
+    assert!(output.contains("counters advanced: 5"), "{output}");
+}

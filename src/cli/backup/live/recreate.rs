@@ -211,20 +211,20 @@ impl<'a> Recreator<'a> {
     fn flush(&mut self) -> Result<(), CommandError> {
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
-        if batch.is_empty() { Ok(()) } else { self.restore(&batch) }
+        if batch.is_empty() { Ok(()) } else { self.restore(batch.iter().collect()) }
     }
 
     /// Restores a batch. Every attempt starts with a comparison, so it does not matter whether a request
     /// whose reply was lost took effect.
-    fn restore(&mut self, batch: &[Znode]) -> Result<(), CommandError> {
+    fn restore(&mut self, mut batch: Vec<&Znode>) -> Result<(), CommandError> {
         let mut attempts = 0;
         loop {
-            let Err(error) = self.attempt(batch) else { return Ok(()) };
+            let Err(error) = self.attempt(&mut batch) else { return Ok(()) };
             self.is_synced = false;
             attempts += 1;
             let may_retry = attempts < RESTORE_ATTEMPTS;
             let is_refusal = matches!(error, ClientError::Multi { .. } | ClientError::Refused { .. });
-            match (error.code(), batch) {
+            match (error.code(), batch.as_slice()) {
                 (Code::ConnectionLoss | Code::ThrottledOp, _) if may_retry => {
                     std::thread::sleep(Duration::from_millis(RESTORE_RETRY_MS));
                 }
@@ -241,16 +241,17 @@ impl<'a> Recreator<'a> {
     }
 
     /// Restores each znode of a refused batch separately, so that one znode does not hold up the others.
-    fn restore_singly(&mut self, batch: &[Znode]) -> Result<(), CommandError> {
+    fn restore_singly(&mut self, batch: Vec<&Znode>) -> Result<(), CommandError> {
         for znode in batch {
             if !self.skip_if_parent_refused(znode) {
-                self.restore(std::slice::from_ref(znode))?;
+                self.restore(vec![znode])?;
             }
         }
         Ok(())
     }
 
-    fn attempt(&mut self, batch: &[Znode]) -> Result<(), ClientError> {
+    /// Removes from `batch` the znodes that are done, which can be some of them even after an error.
+    fn attempt(&mut self, batch: &mut Vec<&Znode>) -> Result<(), ClientError> {
         let session = self.session;
         if !self.is_synced {
             session.wait(session.client().sync("/"))?;
@@ -258,30 +259,47 @@ impl<'a> Recreator<'a> {
         }
         self.pacer.wait(batch.len());
         let mut actions = Vec::with_capacity(batch.len());
-        for (znode, live) in
-            in_windows(session, batch, async |znode| fetch(session.client(), &znode.path).await)
-        {
+        for (znode, live) in in_windows(session, batch.iter().copied(), async |znode| {
+            fetch(session.client(), &znode.path).await
+        }) {
             actions.push((znode, Action::of(znode, live?, self.options.overwrite)));
         }
-        if !self.options.dry_run {
+        let dry_run = self.options.dry_run;
+        if !dry_run {
             session.wait(write_data(session.client(), &actions))?;
-            write_acls(session, &actions)?;
         }
-        for (znode, action) in &actions {
-            self.record(&znode.path, action);
-            if let Some(current) = action.resulting_version().filter(|version| *version < znode.version) {
-                self.low_versions.push(LowVersion {
-                    path: znode.path.clone(),
-                    current,
-                    wanted: znode.version,
-                    data_len: znode.data.as_ref().map_or(0, Bytes::len),
-                });
+        // A multi cannot change ACLs, so each of them succeeds or fails by itself.
+        let replies = in_windows(session, actions, async |(znode, action)| match action {
+            Action::Update { acl: Some(version), .. } if !dry_run => {
+                session.client().set_acl(&znode.path, &znode.acl, *version).await.map(drop)
+            }
+            _ => Ok(()),
+        });
+        batch.clear();
+        let mut result = Ok(());
+        for ((znode, action), reply) in replies {
+            match reply {
+                Ok(()) => self.record(znode, &action),
+                Err(e) => {
+                    batch.push(znode);
+                    result = result.and(Err(e));
+                }
             }
         }
-        Ok(())
+        result
     }
 
-    fn record(&mut self, path: &str, action: &Action) {
+    fn record(&mut self, znode: &Znode, action: &Action) {
+        let path = &znode.path;
+        if let Some(current) = action.resulting_version().filter(|version| *version < znode.version) {
+            let data_len = znode.data.as_ref().map_or(0, Bytes::len);
+            self.low_versions.push(LowVersion {
+                path: path.clone(),
+                current,
+                wanted: znode.version,
+                data_len,
+            });
+        }
         let events = self.events;
         let count = |counter: &mut u64, event| {
             *counter += 1;
@@ -383,18 +401,6 @@ async fn write_data(client: &Client, actions: &[(&Znode, Action)]) -> Result<(),
         }
     }
     Ok(())
-}
-
-/// Replaces the ACLs of existing znodes, which a multi cannot do.
-fn write_acls(session: &Blocking, actions: &[(&Znode, Action)]) -> Result<(), ClientError> {
-    let changes = actions.iter().filter_map(|(znode, action)| match action {
-        Action::Update { acl: Some(version), .. } => Some((znode, *version)),
-        _ => None,
-    });
-    let mut replies = in_windows(session, changes, async |(znode, version)| {
-        session.client().set_acl(&znode.path, &znode.acl, *version).await
-    });
-    replies.try_for_each(|(_, reply)| reply.map(drop))
 }
 
 /// Creates a znode, in two steps if its data fits only into a `setData` request, which carries no ACL.

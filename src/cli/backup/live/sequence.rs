@@ -138,6 +138,8 @@ pub(crate) struct CounterAdvancer<'a> {
     options: RecreateOptions,
     pacer: Pacer,
     queue: VecDeque<Pending>,
+    /// The most counters that share a multi.
+    most_shared: usize,
     steps_done: u64,
     counts: CounterCounts,
 }
@@ -157,6 +159,7 @@ impl<'a> CounterAdvancer<'a> {
             options,
             pacer,
             queue: VecDeque::new(),
+            most_shared: WALK_AHEAD,
             steps_done: 0,
             counts: CounterCounts::default(),
         }
@@ -217,13 +220,19 @@ impl<'a> CounterAdvancer<'a> {
     /// Advances all queued counters. If a shared multi is refused, each of them gets multis of its own, so that one
     /// counter does not hold up the others.
     fn flush(&mut self, progress: &mut Progress) -> Result<(), CommandError> {
-        let mut counters_per_multi = self.queue.len();
+        let mut counters_per_multi = self.most_shared;
         while !self.queue.is_empty() {
             let (operations, shares) = self.next_multi(counters_per_multi);
             self.pacer.wait(operations.len());
             match self.session.wait(self.session.client().multi(&operations)) {
                 Ok(_) => self.record_steps(&shares),
                 Err(ClientError::Multi { .. } | ClientError::Refused { .. }) if shares.len() > 1 => {
+                    counters_per_multi = 1;
+                }
+                // This is a server's answer to a request beyond its jute.maxbuffer. If the multi has taken effect all
+                // the same, its counters end up higher than in the backup, which does no harm.
+                Err(ClientError::ConnectionLost(_)) if shares.len() > 1 => {
+                    self.most_shared = 1;
                     counters_per_multi = 1;
                 }
                 Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => self.record_refusal(e),

@@ -85,27 +85,44 @@ impl RecursiveChange<'_> {
 
     /// Sends the first requests of the queue. Reports every ACL that failed, even if a listing failed before it.
     fn send_window(&mut self, sh: &mut Shell) -> Result<(), ShellError> {
-        let zk = sh.zk();
         let window: Vec<Request> = self.queue.drain(..self.queue.len().min(WALK_AHEAD)).collect();
-        let replies = sh.wait(pipeline(window.iter().map(async |request| match request {
-            Request::SetAcl(path) => zk.set_acl(path, self.acl, self.version).await.map(|_| Vec::new()),
-            Request::List { path, .. } => list(&zk, path, false).await,
-        })));
+        let mut replies = self.send(sh, &window);
+        // One lost connection fails a whole window, so the requests from the first lost one are repeated in order.
+        if let Some(lost) =
+            replies.iter().position(|reply| matches!(reply, Err(ClientError::ConnectionLost(_))))
+        {
+            for (reply, again) in replies[lost..].iter_mut().zip(self.send(sh, &window[lost..])) {
+                // With `-v`, a change that has taken effect fails the second time, which says nothing about the first.
+                if again.as_ref().err().is_none_or(|e| e.code() != Code::BadVersion) {
+                    *reply = again;
+                }
+            }
+        }
         let mut result = Ok(());
         for (request, reply) in window.into_iter().zip(replies) {
             match (request, reply) {
+                // A predicted child may have been deleted long before its turn.
+                (_, Err(e)) if e.code() == Code::NoNode => {}
                 (Request::SetAcl(_), Ok(_)) => {}
                 (Request::SetAcl(path), Err(e)) => report_failure(sh, &path, &e),
                 (Request::List { path, predicted }, Ok(names)) => {
                     self.queue_unpredicted(&path, names, &predicted.unwrap_or_default());
                 }
-                (Request::List { .. }, Err(e)) if e.code() == Code::NoNode => {}
                 (Request::List { path, .. }, Err(e)) => {
                     result = result.and(Err(ShellError::from_client_error(&e, &path)));
                 }
             }
         }
         result
+    }
+
+    /// Returns one reply for each request. That of a change has no names.
+    fn send(&self, sh: &Shell, requests: &[Request]) -> Vec<Listing> {
+        let zk = sh.zk();
+        sh.wait(pipeline(requests.iter().map(async |request| match request {
+            Request::SetAcl(path) => zk.set_acl(path, self.acl, self.version).await.map(|_| Vec::new()),
+            Request::List { path, .. } => list(&zk, path, false).await,
+        })))
     }
 
     /// Queues those children of `parent` that were not predicted, and adds their subtrees to the walk.
