@@ -14,18 +14,28 @@ const RESTORE_BATCH_OPS: usize = 200;
 /// less, but each costs a sync of the log.
 const BULK_BATCHES_PER_SECOND: usize = 100;
 
+/// The longest time whose operations make up one batch, however slow the ensemble is.
+const LONGEST_BATCH: Duration = Duration::from_millis(100);
+
 /// Spaces batches of operations evenly.
 pub(crate) struct Pacer {
     per_second: u32,
     previous_start: Instant,
     /// The time that the previous batch takes at the allowed rate.
     previous_cost: Duration,
+    /// How long the caller was busy with the last batch that it has finished.
+    busy: Duration,
 }
 
 impl Pacer {
     /// Creates a pacer for `per_second` operations per second. Zero means no limit.
     pub(crate) fn new(per_second: u32) -> Pacer {
-        Pacer { per_second, previous_start: clock::mono(), previous_cost: Duration::ZERO }
+        Pacer {
+            per_second,
+            previous_start: clock::mono(),
+            previous_cost: Duration::ZERO,
+            busy: Duration::ZERO,
+        }
     }
 
     /// Returns the number of operations to put into one multi.
@@ -36,9 +46,20 @@ impl Pacer {
         }
     }
 
+    /// Like [`Pacer::batch_len`], but large enough to reach the rate if each batch waits for a slow disk. Other clients
+    /// then wait for the sync, and hardly notice the size of the multi.
+    pub(crate) fn batch_len_for_full_rate(&self) -> usize {
+        let operations = (self.busy.min(LONGEST_BATCH) * self.per_second).as_secs() as usize;
+        operations.clamp(self.batch_len(), RESTORE_BATCH_OPS)
+    }
+
     /// Sleeps until a batch of `operations` may be sent.
     pub(crate) fn wait(&mut self, operations: usize) {
-        std::thread::sleep(self.previous_cost.saturating_sub(clock::mono().since(self.previous_start)));
+        let elapsed = clock::mono().since(self.previous_start);
+        if !self.previous_cost.is_zero() {
+            self.busy = elapsed;
+        }
+        std::thread::sleep(self.previous_cost.saturating_sub(elapsed));
         self.previous_start = clock::mono();
         self.previous_cost =
             Duration::from_secs(operations as u64).checked_div(self.per_second).unwrap_or_default();
@@ -48,6 +69,16 @@ impl Pacer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn slow_batches_grow_until_they_reach_the_rate() {
+        for (rate, busy_ms, len) in
+            [(2000, 3, 20), (2000, 35, 70), (2000, 5000, 200), (20, 5000, 2), (0, 35, 200)]
+        {
+            let pacer = Pacer { busy: Duration::from_millis(busy_ms), ..Pacer::new(rate) };
+            assert_eq!(pacer.batch_len_for_full_rate(), len, "{rate} per second, {busy_ms} ms");
+        }
+    }
 
     #[test]
     fn the_rate_determines_the_size_and_the_spacing_of_batches() {

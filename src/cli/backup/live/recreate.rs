@@ -186,7 +186,9 @@ impl<'a> Recreator<'a> {
     /// Queues a znode whose parent exists or has been queued before.
     pub(crate) fn push(&mut self, znode: Znode) -> Result<(), CommandError> {
         let bytes = znode.request_bytes();
-        if self.batch.len() >= self.pacer.batch_len() || self.batch_bytes + bytes > RESTORE_BATCH_BYTES {
+        if self.batch.len() >= self.pacer.batch_len_for_full_rate()
+            || self.batch_bytes + bytes > RESTORE_BATCH_BYTES
+        {
             self.flush()?;
         }
         if !self.skip_if_parent_refused(&znode) {
