@@ -181,8 +181,12 @@ fn a_moved_client_shows_a_certificate_that_it_does_not_trust() {
     let harm = &trial.verdict(1)["harms"][0];
     assert_eq!((&harm["client"], &harm["settings"]), (&json!(CERTIFIED), &json!(["the key store"])));
 
-    assert_eq!(report(&mut trial, &pki.ca, 4), "none");
+    // A handshake with the wrong certificate may fail just after its replacement, so only the next renewal is judged.
+    pki.write("server.pem", &pki.ca.issue("server", 4, |_| ()));
+    trial.reload("");
     eventually("the session returns", || client.wait(client.client().exists("/", false)).is_ok());
+    assert_eq!(report(&mut trial, &pki.ca, 5), "none");
+    client.wait(client.client().exists("/", false)).unwrap();
     assert_eq!(trial.verdict(0)["worked"], json!([CERTIFIED]));
 }
 
