@@ -40,6 +40,8 @@ impl SessionTask {
                         ending = ConnectionEnd::SessionEnded(ClientError::Closed);
                     }
                     self.last_heard = online.last_heard;
+                    // These come first, so that a request that its caller repeats waits for the next connection.
+                    self.give_up_queued(&ending);
                     online.fail_pending(&request_error(&ending));
                     if matches!(ending, ConnectionEnd::Lost(_)) {
                         self.report_state(KeeperState::Disconnected);
@@ -48,6 +50,7 @@ impl SessionTask {
                 }
                 Err(ending) => {
                     *self.last_error.lock() = Some(connect_failure(&ending));
+                    self.give_up_queued(&ending);
                     ending
                 }
             };
@@ -55,10 +58,6 @@ impl SessionTask {
                 break why;
             }
             self.state.send_replace(SessionState::Connecting);
-            // Queued requests fail, so that callers do not hang while no server is available.
-            if self.config.queueing == Queueing::OneServer || self.has_every_server_failed() {
-                self.fail_queued(&request_error(&ending));
-            }
             if self.is_presumed_expired() {
                 break ClientError::SessionExpired;
             }
@@ -156,9 +155,19 @@ impl SessionTask {
         self.credentials.is_some() && self.last_heard.elapsed() > self.session_timeout * 4 / 3
     }
 
+    /// Fails the queued requests if no server is left to try, so that callers do not hang while none is available.
+    fn give_up_queued(&mut self, ending: &ConnectionEnd) {
+        let is_last_server = self.config.queueing == Queueing::OneServer || self.has_every_server_failed();
+        if is_last_server && matches!(ending, ConnectionEnd::Lost(_)) {
+            self.fail_queued(&request_error(ending));
+        }
+    }
+
     /// Fails all queued requests. Queued identities are kept, so that they are sent on the next connection.
     fn fail_queued(&mut self, why: &ClientError) {
-        while let Ok(command) = self.commands.try_recv() {
+        // A caller may repeat its request as soon as it has the answer.
+        let queued: Vec<_> = std::iter::from_fn(|| self.commands.try_recv().ok()).collect();
+        for command in queued {
             match command {
                 SessionCommand::Request { answer, .. } => drop(answer.send(Err(why.clone()))),
                 SessionCommand::Auth { scheme, auth, answer } => {
