@@ -14,7 +14,7 @@ const RESTORE_BATCH_OPS: usize = 200;
 /// less, but each costs a sync of the log.
 const BULK_BATCHES_PER_SECOND: usize = 100;
 
-/// The longest time whose operations make up one batch, however slow the ensemble is.
+/// A batch holds at most as many operations as the rate allows in this time, however slow the ensemble is.
 const LONGEST_BATCH: Duration = Duration::from_millis(100);
 
 /// Spaces batches of operations evenly.
@@ -23,7 +23,7 @@ pub(crate) struct Pacer {
     previous_start: Instant,
     /// The time that the previous batch takes at the allowed rate.
     previous_cost: Duration,
-    /// How long the caller was busy with the last batch that it has finished.
+    /// How long the caller took for its last finished batch.
     busy: Duration,
 }
 

@@ -40,7 +40,7 @@ impl SessionTask {
                         ending = ConnectionEnd::SessionEnded(ClientError::Closed);
                     }
                     self.last_heard = online.last_heard;
-                    // These come first, so that a request that its caller repeats waits for the next connection.
+                    // Fail the queued requests before those in flight, so that a retry waits for the next connection.
                     self.give_up_queued(&ending);
                     online.fail_pending(&request_error(&ending));
                     if matches!(ending, ConnectionEnd::Lost(_)) {

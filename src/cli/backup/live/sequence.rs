@@ -229,8 +229,8 @@ impl<'a> CounterAdvancer<'a> {
                 Err(ClientError::Multi { .. } | ClientError::Refused { .. }) if shares.len() > 1 => {
                     counters_per_multi = 1;
                 }
-                // This is a server's answer to a request beyond its jute.maxbuffer. If the multi has taken effect all
-                // the same, its counters end up higher than in the backup, which does no harm.
+                // A server closes the connection if a request exceeds its jute.maxbuffer. If the connection was lost for
+                // another reason, the multi may have been applied. Its counters then end up too high, which does no harm.
                 Err(ClientError::ConnectionLost(_)) if shares.len() > 1 => {
                     self.most_shared = 1;
                     counters_per_multi = 1;

@@ -116,7 +116,7 @@ impl RecursiveChange<'_> {
         result
     }
 
-    /// Returns one reply for each request. That of a change has no names.
+    /// Returns one reply for each request. The reply to a change of ACL is an empty listing.
     fn send(&self, sh: &Shell, requests: &[Request]) -> Vec<Listing> {
         let zk = sh.zk();
         sh.wait(pipeline(requests.iter().map(async |request| match request {
