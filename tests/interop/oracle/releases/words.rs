@@ -11,6 +11,10 @@ use crate::support::raw_client::Wire;
 /// `Group::start_led_by` makes the member with the highest id the leader.
 const MEMBERS: [(&str, u64); 2] = [("leader", 3), ("follower", 2)];
 
+/// Each of ZooKeeper's two followers reports a new session as active once. That moves the session to another expiry
+/// set, and a `dump` that the leader is printing at that moment can miss it. One of three answers must list it.
+const EXTRA_DUMPS: [&str; 2] = ["dump"; 2];
+
 pub fn survey(subject: &Subject) -> Result<Survey, String> {
     let mut plan = Plan::of(&[subject.kind; 3]);
     plan.lines.clone_from(&subject.added);
@@ -19,7 +23,7 @@ pub fn survey(subject: &Subject) -> Result<Survey, String> {
     for (role, id) in MEMBERS {
         let port = group.member(id).port();
         let _session = busy_session(port, id).map_err(|e| format!("{role}: {e}"))?;
-        for word in fourlw::WORDS {
+        for word in EXTRA_DUMPS.into_iter().chain(fourlw::WORDS) {
             let answer = fourlw::ask_any(port, word).map_err(|e| format!("{word} of the {role}: {e}"))?;
             for (field, value) in answer.lines().filter(|line| !line.is_empty()).map(field) {
                 observations.insert(format!("{word} of the {role}: {field}"), value);
