@@ -22,7 +22,7 @@ pub enum Question {
 /// A command, and the text with which it names a subject as not checked.
 pub type BlindSpot = (Question, &'static str);
 
-pub const LOGINS: BlindSpot = (Question::Status, "not checked: Kerberos logins");
+pub const LOGINS: BlindSpot = (Question::Status, "Kerberos logins of new clients");
 pub const NEXT_START: BlindSpot = (Question::SafeToStop, "not checked: the next start");
 pub const SILENT_MEMBER: BlindSpot =
     (Question::SafeToStop, "whether it can return, because it does not answer");
@@ -54,7 +54,8 @@ impl Question {
     pub fn ask(self, lab: &Lab) -> Answer {
         let name = self.name();
         match self {
-            Question::Status => lab.run(WITNESS, name),
+            // The table of a healthy ensemble leaves out what was not checked.
+            Question::Status => lab.run(WITNESS, &format!("{name} --json")),
             Question::SafeToStop => lab.run(WITNESS, &format!("{name} {SUBJECT}")),
             Question::Check | Question::DoctorKeytab | Question::DoctorJaas => lab.run(SUBJECT, name),
             Question::DoctorClient => {

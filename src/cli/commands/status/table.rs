@@ -1,8 +1,9 @@
 //! Prints the state of an ensemble as a table, followed by its problems and the members that can be stopped.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-use super::report::{EnsembleHealth, MemberRole, ReportedHealth, SiteRole};
+use super::report::{EnsembleHealth, MemberRole, ReportedHealth, SiteRole, format_ids};
 use super::turned_away;
 
 const HEADER: [&str; 7] = ["ID", "ADDRESS", "ROLE", "SITE", "ZXID", "LAG", "VERSION"];
@@ -22,19 +23,21 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
         for problem in &member.problems {
             writeln!(out, "problem: member {}: {problem}", member.id)?;
         }
-        for warning in &member.warnings {
-            writeln!(out, "warning: member {}: {warning}", member.id)?;
-        }
-        print_refusals(report, member, out)?;
     }
     for problem in &report.problems {
         writeln!(out, "problem: {problem}")?;
     }
+    print_warnings(&report.members, out)?;
+    for member in &report.members {
+        print_refusals(report, member, out)?;
+    }
     if let Some(secret) = &report.session_secret {
         writeln!(out, "{}", secret.line())?;
     }
-    for subject in &report.not_checked {
-        writeln!(out, "not checked: {subject}")?;
+    if needs_further_checks(report) {
+        for subject in &report.not_checked {
+            writeln!(out, "not checked: {subject}")?;
+        }
     }
     writeln!(out, "The ensemble is {}.", if report.healthy { "healthy" } else { "NOT healthy" })?;
     match &report.safe_to_stop {
@@ -44,6 +47,28 @@ pub(crate) fn print(report: &EnsembleHealth, out: &mut dyn Write) -> io::Result<
         }
         None => print_stoppable(report, out),
     }
+}
+
+/// Returns whether the operator has a reason to run the commands that test what the members cannot report: she is
+/// about to stop a member, or something is wrong.
+fn needs_further_checks(report: &EnsembleHealth) -> bool {
+    let has_findings =
+        |member: &ReportedHealth| !member.warnings.is_empty() || !member.turned_away.is_empty();
+    report.safe_to_stop.is_some() || !report.healthy || report.members.iter().any(has_findings)
+}
+
+/// Prints each distinct warning once, with the members that have it.
+fn print_warnings(members: &[ReportedHealth], out: &mut dyn Write) -> io::Result<()> {
+    let mut printed = BTreeSet::new();
+    for warning in
+        members.iter().flat_map(|member| &member.warnings).filter(|warning| printed.insert(*warning))
+    {
+        let affected = members.iter().filter(|member| member.warnings.contains(warning));
+        let ids: Vec<u64> = affected.map(|member| member.id).collect();
+        let subject = if ids.len() == 1 { "member" } else { "each of members" };
+        writeln!(out, "warning: {subject} {}: {warning}", format_ids(&ids))?;
+    }
+    Ok(())
 }
 
 fn print_refusals(report: &EnsembleHealth, member: &ReportedHealth, out: &mut dyn Write) -> io::Result<()> {

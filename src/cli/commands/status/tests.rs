@@ -178,6 +178,27 @@ It is NOT safe to stop member 2: the other voters that are in sync (1) are not a
 }
 
 #[test]
+fn a_healthy_ensemble_is_quiet_and_a_shared_warning_appears_once() {
+    let mut report = report(&survey("LFF", ""));
+    assert_eq!(report.not_checked.len(), 1);
+    let findings = |report: &EnsembleHealth| {
+        let mut out = Vec::new();
+        table::print(report, &mut out).unwrap();
+        String::from_utf8(out).unwrap().split_once("\n\n").unwrap().1.to_owned()
+    };
+    let verdict = "The ensemble is healthy.\nSafe to stop, one at a time: member 1, member 2, member 3.\n";
+    assert_eq!(findings(&report), verdict);
+    report.members[0].warnings = vec!["its disk is low".to_owned()];
+    report.members[2].warnings = vec!["it needs a restart".to_owned(), "its disk is low".to_owned()];
+    let warnings = "\
+warning: each of members 1, 3: its disk is low
+warning: member 3: it needs a restart
+not checked: Kerberos logins of new clients (oxkeeper doctor client)
+";
+    assert_eq!(findings(&report), format!("{warnings}{verdict}"));
+}
+
+#[test]
 fn a_member_is_needed_for_whatever_the_others_could_not_do() {
     let ample = Load { used: 100, spare: 1000 };
     let fine = Headroom { watch_bytes: ample, connections: ample, ..Headroom::default() };
