@@ -156,7 +156,7 @@ fn acls_that_share_a_window_with_a_refused_one_count_as_updated() {
 }
 
 #[test]
-fn counters_are_advanced_singly_after_a_shared_multi_has_cost_the_connection() {
+fn counters_are_advanced_in_smaller_multis_after_a_shared_multi_has_cost_the_connection() {
     let site = start(chains("table", 5, 1));
     site.use_counters(&site.paths[1..]);
     let restore = "restore --from DATA --subtree /t --to /copy --server RELAY";

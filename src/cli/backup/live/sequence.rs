@@ -232,8 +232,8 @@ impl<'a> CounterAdvancer<'a> {
                 // A server closes the connection if a request exceeds its jute.maxbuffer. If the connection was lost for
                 // another reason, the multi may have been applied. Its counters then end up too high, which does no harm.
                 Err(ClientError::ConnectionLost(_)) if shares.len() > 1 => {
-                    self.most_shared = 1;
-                    counters_per_multi = 1;
+                    self.most_shared = shares.len() / 2;
+                    counters_per_multi = self.most_shared;
                 }
                 Err(e @ (ClientError::Multi { .. } | ClientError::Refused { .. })) => self.record_refusal(e),
                 Err(e) => return Err(e.into()),
