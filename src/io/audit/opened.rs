@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::Duration;
@@ -118,8 +118,13 @@ fn list_entries(paths: &[PathBuf]) -> io::Result<Vec<Entry>> {
     for given in paths {
         let selection = if given.is_dir() { Selection::InDirectory } else { Selection::Named };
         for path in list_files(given).map_err(|e| named(given, &e))? {
-            let inode = path.metadata().map_err(|e| named(&path, &e))?.ino();
-            entries.push(Entry { path, selection, inode });
+            let metadata = path.metadata().map_err(|e| named(&path, &e))?;
+            // Unlike a file or a pipe, such a device may never end.
+            if metadata.file_type().is_char_device() {
+                let why = "this is a device; name an audit file or its directory";
+                return Err(named(&path, &io::Error::new(ErrorKind::InvalidInput, why)));
+            }
+            entries.push(Entry { path, selection, inode: metadata.ino() });
         }
     }
     Ok(entries)

@@ -108,6 +108,12 @@ fn a_missing_current_file_is_reported_unless_only_rotated_files_are_named() {
 }
 
 #[test]
+fn an_endless_device_is_refused_by_name() {
+    let error = verify(&["/dev/zero".into()]).expect_err("refused");
+    assert!(error.to_string().starts_with("/dev/zero: this is a device"), "{error}");
+}
+
+#[test]
 fn opened_files_stay_one_chain_when_the_server_rotates_them() {
     let home = tempfile::tempdir().expect("a directory");
     let path = chain(home.path(), Layout::Json);
