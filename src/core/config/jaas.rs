@@ -476,6 +476,7 @@ fn is_blank(c: char) -> bool {
 fn is_cut((written, rest): (&str, &str)) -> bool {
     match written.strip_prefix(['"', '\'']) {
         Some(quoted) => !quoted.ends_with(&written[..1]),
+        None if matches!(written, "true" | "false") => false,
         None => rest
             .strip_prefix("//")
             .or(rest.strip_prefix("/*"))

@@ -119,6 +119,7 @@ fn a_value_that_java_cuts_short_gets_a_warning() {
         ("\"", "", true),
         ("ab// why", "ab", false),
         ("ab //cd", "ab", false),
+        ("true//why", "true", false),
         ("\"ab//cd\"", "ab//cd", false),
         ("\"\"", "", false),
     ] {
