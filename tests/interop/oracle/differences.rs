@@ -1,6 +1,6 @@
 //! The cases in which Oxkeeper intentionally answers differently from ZooKeeper, each with its reason.
 //!
-//! `docs/reference/differences.md` documents the same cases for operators.
+//! `docs/reference/differences.md` and `docs/internals/compatibility.md` document the same cases.
 
 use super::script::{Finale, Frame, Script, Step};
 

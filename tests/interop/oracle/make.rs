@@ -7,7 +7,7 @@
 //!   is enforced. Of the requests that end a connection, only `closeSession` may follow others in a burst,
 //!   because it is answered in order.
 //! * No request is pipelined after a `setACL`. The reference would check it against the old ACL, and Oxkeeper
-//!   against the new one (see `docs/reference/differences.md`).
+//!   against the new one (see `docs/internals/compatibility.md`).
 //!
 
 use super::pilot::LONG_TIMEOUT;
