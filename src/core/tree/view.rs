@@ -80,7 +80,12 @@ impl<'a> NodeView<'a> {
 
     /// Returns the last component of the node's path.
     pub fn name(&self) -> &'a str {
-        std::str::from_utf8(self.tree.store.name(self.id)).unwrap_or_default()
+        std::str::from_utf8(self.name_bytes()).unwrap_or_default()
+    }
+
+    /// Returns the name without the cost of validating it as UTF-8.
+    pub(crate) fn name_bytes(&self) -> &'a [u8] {
+        self.tree.store.name(self.id)
     }
 
     /// Returns the node's children, starting at index `at`. Skipping takes constant time, so a caller can go

@@ -7,6 +7,7 @@ use crate::tree::Tree;
 use crate::types::latch::{NewerSessions, is_latch_name};
 use crate::types::{Owner, SessionId, Zxid, mutant};
 use parking_lot::RwLock;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -83,23 +84,35 @@ impl Doubts {
 
     /// Returns whether the request is a listing that has to wait.
     pub(crate) fn delay(&self, tree: &Tree, conn: &Conn, op: OpCode, record: &[u8]) -> bool {
-        if !matches!(op, OpCode::GetChildren | OpCode::GetChildren2) || mutant::on("latch-listed-at-once") {
-            return false;
+        listed_path(op, record).is_some_and(|path| self.delay_listing(&mut self.search(tree, &path), conn))
+    }
+
+    /// Searches the children of `path`. The result serves all listings of that path while the tree and the doubts stay
+    /// the same.
+    pub(super) fn search(&self, tree: &Tree, path: &str) -> Contenders {
+        let Some(parent) = tree.get(path).filter(|node| node.child_count() <= LATCH_CHILDREN) else {
+            return Contenders::default();
+        };
+        let owners = parent.children_from(0).filter_map(|child| match child.owner() {
+            Owner::Session(owner) if is_latch_name(child.name_bytes()) => Some(SessionId(owner)),
+            _ => None,
+        });
+        let mut all: Vec<SessionId> = owners.collect();
+        let by_owner = self.by_owner.read();
+        let doubted: Vec<SessionId> =
+            all.iter().copied().filter(|owner| by_owner.contains_key(owner)).collect();
+        if doubted.is_empty() {
+            return Contenders::default();
         }
-        let Some(Request::GetChildren { path, .. }) = Request::of_record(op, record) else { return false };
-        let Some(parent) = tree.get(&path).filter(|node| node.child_count() <= LATCH_CHILDREN) else {
-            return false;
-        };
+        all.sort_unstable();
+        Contenders { all, doubted }
+    }
+
+    /// Returns whether this connection's listing of a latch has to wait.
+    pub(super) fn delay_listing(&self, contenders: &mut Contenders, conn: &Conn) -> bool {
         let Some(session) = conn.session() else { return false };
-        let owners = || {
-            let latch_nodes = parent.children_from(0).filter(|child| is_latch_name(child.name().as_bytes()));
-            latch_nodes.filter_map(|child| match child.owner() {
-                Owner::Session(owner) => Some(SessionId(owner)),
-                _ => None,
-            })
-        };
         // A session with a znode of its own does not take another for its own.
-        if owners().any(|owner| owner == session.id) && !mutant::on("older-session-waits-for-latch") {
+        if contenders.all.binary_search(&session.id).is_ok() && !mutant::on("older-session-waits-for-latch") {
             return false;
         }
         let is_newer = |doubt: &Doubt| {
@@ -108,6 +121,27 @@ impl Doubts {
                 || mutant::on("older-session-waits-for-latch")
         };
         let by_owner = self.by_owner.read();
-        owners().filter(|owner| *owner != session.id).filter_map(|owner| by_owner.get(&owner)).any(is_newer)
+        let delays = |owner: &SessionId| *owner != session.id && by_owner.get(owner).is_some_and(is_newer);
+        let Some(cause) = contenders.doubted.iter().position(delays) else { return false };
+        // The same owner usually delays the next connection too, so it is tried first.
+        contenders.doubted.swap(0, cause);
+        true
     }
+}
+
+/// The owners of the znodes of one latch. Both lists are empty if no owner is doubted.
+#[derive(Debug, Default)]
+pub(super) struct Contenders {
+    /// Sorted by id.
+    all: Vec<SessionId>,
+    doubted: Vec<SessionId>,
+}
+
+/// Returns the path of a request that lists children.
+pub(super) fn listed_path(op: OpCode, record: &[u8]) -> Option<Cow<'_, str>> {
+    if !matches!(op, OpCode::GetChildren | OpCode::GetChildren2) || mutant::on("latch-listed-at-once") {
+        return None;
+    }
+    let Some(Request::GetChildren { path, .. }) = Request::of_record(op, record) else { return None };
+    Some(path)
 }

@@ -6,14 +6,15 @@
 //! * It does not count against the server's limits on requests in flight, which would delay other clients.
 
 use super::REVIEW_INTERVAL;
+use super::doubts::{Contenders, listed_path};
 use crate::limits::LARGE_REQUEST;
-use crate::proto::OpCode;
 use crate::replica::conn::ConnPhase;
 use crate::replica::conn::accept::weighted_size;
 use crate::replica::context::Context;
 use crate::replica::request::Request;
 use crate::replica::shared::Shared;
 use crate::types::{ConnId, Instant, Rule};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -72,8 +73,14 @@ impl ParkedRequests {
         }
         self.next_review = cx.now.mono + REVIEW_INTERVAL / 4;
         let mut released = Vec::new();
+        // Thousands of listings can wait for a latch with thousands of children, so each latch is searched only once.
+        let mut latches: BTreeMap<String, Contenders> = BTreeMap::new();
         self.queues.retain(|_, queue| {
-            let waits = must_wait(cx.shared, &queue[0]);
+            let waits = pending_listing(&queue[0]).is_some_and(|path| {
+                let latch =
+                    latches.entry(path.into_owned()).or_insert_with_key(|path| search(cx.shared, path));
+                cx.shared.doubts.delay_listing(latch, &queue[0].conn)
+            });
             if !waits {
                 released.append(queue);
             }
@@ -106,11 +113,18 @@ impl ParkedRequests {
 }
 
 fn must_wait(shared: &Shared, request: &Request) -> bool {
-    let delays = |op| shared.doubts.delay(&shared.store().tree, &request.conn, op, &request.record);
-    let is_listing = |op: &OpCode| matches!(op, OpCode::GetChildren | OpCode::GetChildren2);
-    request.conn.phase() != ConnPhase::Closed
-        && request.refusal.is_none()
-        && request.op.filter(is_listing).is_some_and(delays)
+    pending_listing(request)
+        .is_some_and(|path| shared.doubts.delay_listing(&mut search(shared, &path), &request.conn))
+}
+
+fn search(shared: &Shared, path: &str) -> Contenders {
+    shared.doubts.search(&shared.store().tree, path)
+}
+
+/// Returns the path of a listing that is still to be answered from the tree.
+fn pending_listing(request: &Request) -> Option<Cow<'_, str>> {
+    let is_pending = request.conn.phase() != ConnPhase::Closed && request.refusal.is_none();
+    listed_path(request.op.filter(|_| is_pending)?, &request.record)
 }
 
 fn memory(request: &Request) -> usize {

@@ -45,7 +45,8 @@ fn ensemble_only_a_newer_session_waits_until_a_latch_owner_is_heard_or_expires()
         assert_eq!(owner.create("/latch/_c_1-latch-0000000000", b"", EPHEMERAL)?, 0);
         for is_heard in [true, false] {
             sleep(OWNER_TIMEOUT * 7 / 10);
-            let mut waiting = [waiting_session(ports[1])?, waiting_session(ports[2])?];
+            let mut waiting =
+                [waiting_session(ports[1])?, waiting_session(ports[2])?, waiting_session(ports[2])?];
             assert_eq!(older.children("/latch")?.len(), 1);
             if is_heard {
                 owner.get("/latch")?;
