@@ -107,7 +107,7 @@ impl RecordSearch<'_> {
             block.append(&mut rest);
             let whole = if start == 0 { Some(0) } else { block.iter().position(|byte| *byte == b'\n') };
             let (partial, lines) = block.split_at(whole.unwrap_or(block.len()));
-            self.search_lines(&String::from_utf8_lossy(lines));
+            self.search_lines(&encoding_rs::UTF_8.decode_without_bom_handling(lines).0);
             if partial.len() <= AUDIT_LINE {
                 rest = partial.to_vec();
             }
@@ -163,9 +163,9 @@ struct RecordFilter<'a> {
     mapped_id: Option<&'a str>,
     /// The forms in which the path can appear in the layouts `java`, `mrs` and `json`.
     paths: Option<[Vec<String>; 3]>,
-    /// Text without one of the names' beginnings, or without that of the path, is skipped without parsing it.
+    /// Text without one of the names' beginnings, or without one of the path's marks, is skipped without parsing it.
     name_starts: Vec<&'a str>,
-    path_start: &'a str,
+    path_marks: Vec<String>,
     since: Option<String>,
     until: Option<String>,
 }
@@ -179,14 +179,14 @@ impl<'a> RecordFilter<'a> {
             mapped_id,
             paths: query.path.as_deref().map(spellings),
             name_starts: name.into_iter().chain(mapped_id).map(unescaped_start).collect(),
-            path_start: query.path.as_deref().map_or("", unescaped_start),
+            path_marks: path_marks(query),
             since: query.since_ms.map(rfc3339),
             until: query.until_ms.map(rfc3339),
         }
     }
 
     fn may_match(&self, text: &str) -> bool {
-        text.contains(self.path_start)
+        self.path_marks.iter().any(|mark| text.contains(mark))
             && (self.name.is_none() || self.name_starts.iter().any(|start| text.contains(start)))
     }
 
@@ -194,13 +194,13 @@ impl<'a> RecordFilter<'a> {
         if !self.may_match(line) {
             return None;
         }
-        let record = ChainedLine::parse(line.as_bytes())?.record;
-        let time = time_of(record)?;
+        let time = time_of(line)?;
         if self.since.as_ref().is_some_and(|since| time < *since)
             || self.until.as_ref().is_some_and(|until| time > *until)
         {
             return None;
         }
+        let record = ChainedLine::parse(line.as_bytes())?.record;
         let text = RecordFields::of(record);
         if text.layout() != Layout::Json {
             let parts =
@@ -297,8 +297,20 @@ fn without_scheme(name: &str) -> &str {
 
 /// Returns the beginning of `text` that every layout and release writes unchanged.
 fn unescaped_start(text: &str) -> &str {
-    let is_never_escaped = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-@=".contains(byte);
-    &text[..text.bytes().take(100).take_while(is_never_escaped).count()]
+    let is_never_escaped = |c: char| c.is_alphanumeric() || "/._-@=".contains(c);
+    let start = &text[..text.floor_char_boundary(100)];
+    &start[..start.find(|c| !is_never_escaped(c)).unwrap_or(start.len())]
+}
+
+/// Returns texts of which every record about the query's path contains one.
+fn path_marks(query: &AuditQuery) -> Vec<String> {
+    let Some(path) = &query.path else { return vec![String::new()] };
+    let start = unescaped_start(path);
+    if query.is_exact && start == path {
+        // The character that ends a value in each layout tells the znode from its descendants.
+        return ['\t', '?', '"'].map(|end| format!("{path}{end}")).into();
+    }
+    vec![start.to_owned()]
 }
 
 /// Returns all forms of `path` for each [`Layout`]: in full, as earlier releases recorded it, and shortened.
@@ -435,6 +447,8 @@ mod tests {
             "\tchain=1:",
             "\n\u{1b}[2J\u{9b}\u{2028}",
             "\\u0009",
+            "数据",
+            &"数据".repeat(17),
             &long,
         ];
         for layout in [Layout::Java, Layout::Mrs, Layout::Json] {
