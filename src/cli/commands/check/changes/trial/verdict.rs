@@ -282,11 +282,11 @@ impl Harm {
 
 /// Names a client that has failed before it had an identity by the clients that it may be.
 fn name_among(client: &ClientKey, candidates: &[&ClientKey]) -> String {
-    let names: BTreeSet<String> = candidates.iter().map(ToString::to_string).collect();
-    match client.name {
-        Some(_) => client.to_string(),
-        None => names.into_iter().take(MAX_LISTED).collect::<Vec<_>>().join(" or "),
+    if client.name.is_some() {
+        return client.to_string();
     }
+    let names: BTreeSet<String> = candidates.iter().map(ToString::to_string).collect();
+    names.into_iter().take(MAX_LISTED).collect::<Vec<_>>().join(" or ")
 }
 
 fn listed(names: &[String]) -> String {
