@@ -19,7 +19,10 @@ use crate::error::Code;
 use crate::types::Stat;
 use crate::types::text::escape;
 
-const POLL: Duration = Duration::from_millis(50);
+/// The pause before a member is asked again for an answer that it is still searching for. Most searches are short, so
+/// the pause starts small, and doubles.
+const FIRST_POLL: Duration = Duration::from_millis(1);
+const LONGEST_POLL: Duration = Duration::from_millis(50);
 
 /// How long a command waits for a member, unless it has an option for that.
 pub(crate) const TIMEOUT_SECONDS: u64 = 10;
@@ -103,6 +106,7 @@ pub(crate) fn ask(
     let mut progress = Progress::on_terminal();
     let mut searched = 0;
     let mut advanced = Instant::now();
+    let mut pause = FIRST_POLL;
     loop {
         let data = match session.wait(session.client().get(&path, false)) {
             Ok((Some(data), stat)) if stat == Stat::default() => data,
@@ -127,7 +131,8 @@ pub(crate) fn ask(
             QueryReply::Failed(why) => return Err(MemberError::Failed(why)),
             reply => return Ok(reply),
         }
-        sleep(POLL);
+        sleep(pause);
+        pause = LONGEST_POLL.min(pause * 2);
     }
 }
 
