@@ -91,9 +91,12 @@ impl RecursiveChange<'_> {
         if let Some(lost) =
             replies.iter().position(|reply| matches!(reply, Err(ClientError::ConnectionLost(_))))
         {
-            for (reply, again) in replies[lost..].iter_mut().zip(self.send(sh, &window[lost..])) {
-                // With `-v`, a change that has taken effect fails the second time, which says nothing about the first.
-                if again.as_ref().err().is_none_or(|e| e.code() != Code::BadVersion) {
+            let repeated = window[lost..].iter().zip(self.send(sh, &window[lost..]));
+            for (reply, (request, again)) in replies[lost..].iter_mut().zip(repeated) {
+                // A change that has taken effect fails the second time if it names a version or gives up the ADMIN
+                // permission. Such a failure says nothing about the first attempt.
+                let code = again.as_ref().err().map(ClientError::code);
+                if !matches!((request, code), (Request::SetAcl(_), Some(Code::BadVersion | Code::NoAuth))) {
                     *reply = again;
                 }
             }
