@@ -25,6 +25,8 @@ pub(crate) struct Pacer {
     previous_cost: Duration,
     /// How long the caller took for its last finished batch.
     busy: Duration,
+    /// The most time at the allowed rate for which a batch may hold operations.
+    longest_batch: Duration,
 }
 
 impl Pacer {
@@ -35,6 +37,7 @@ impl Pacer {
             previous_start: clock::mono(),
             previous_cost: Duration::ZERO,
             busy: Duration::ZERO,
+            longest_batch: LONGEST_BATCH,
         }
     }
 
@@ -49,8 +52,13 @@ impl Pacer {
     /// Like [`Pacer::batch_len`], but large enough to reach the rate if each batch waits for a slow disk. Other clients
     /// then wait for the sync, and hardly notice the size of the multi.
     pub(crate) fn batch_len_for_full_rate(&self) -> usize {
-        let operations = (self.busy.min(LONGEST_BATCH) * self.per_second).as_secs() as usize;
+        let operations = (self.busy.min(self.longest_batch) * self.per_second).as_secs() as usize;
         operations.clamp(self.batch_len(), RESTORE_BATCH_OPS)
+    }
+
+    /// Keeps all further batches at [`Pacer::batch_len`].
+    pub(crate) fn stop_growing(&mut self) {
+        self.longest_batch = Duration::ZERO;
     }
 
     /// Sleeps until a batch of `operations` may be sent.

@@ -67,6 +67,12 @@ impl ClientError {
         }
     }
 
+    /// Returns whether the request may have exceeded `jute.maxbuffer`. The client refuses a request above its own limit,
+    /// and a server closes the connection.
+    pub fn may_be_too_large(&self) -> bool {
+        matches!(self, ClientError::Config(_) | ClientError::ConnectionLost(_))
+    }
+
     /// Returns the class of the error's cause, which determines the prefix of the message.
     pub(crate) fn culprit(&self) -> Culprit {
         match self {

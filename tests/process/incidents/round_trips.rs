@@ -132,6 +132,24 @@ fn set_acl_outlasts_a_lost_connection() {
 }
 
 #[test]
+fn set_acl_reports_no_refusal_of_a_change_whose_reply_was_lost() {
+    let site = start(chains("leaf", 10, 1));
+    let (output, _) =
+        site.run_with("shell --server RELAY setAcl -R /t world:anyone:r", 1, lose_round(OpCode::SetAcl, 2));
+    assert!(output.contains("ConnectionLoss") && !output.contains("NoAuth"), "{output}");
+    assert_eq!(site.paths_with(perms::READ).len(), site.paths.len());
+}
+
+/// The relay is as slow as a hard disk, so the batches grow until they exceed the limit.
+#[test]
+fn a_restore_returns_to_small_batches_under_a_small_request_limit() {
+    let site = start(chains("leaf", 300, 1));
+    let output =
+        site.run("restore --from DATA --subtree /t --to /copy --server RELAY -Djute.maxbuffer=4096", 0);
+    assert_eq!(site.child_versions("/copy")[0], 300, "{output}");
+}
+
+#[test]
 fn set_acl_succeeds_although_a_child_is_deleted_before_its_turn() {
     let site = start(chains("lock", 3, 1));
     let zk = &site.zk;

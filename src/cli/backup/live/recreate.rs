@@ -223,6 +223,10 @@ impl<'a> Recreator<'a> {
         loop {
             let Err(error) = self.attempt(&mut batch) else { return Ok(()) };
             self.is_synced = false;
+            if error.may_be_too_large() && batch.len() > self.pacer.batch_len() {
+                self.pacer.stop_growing();
+                return self.restore_in_chunks(&batch, self.pacer.batch_len());
+            }
             attempts += 1;
             let may_retry = attempts < RESTORE_ATTEMPTS;
             let is_refusal = matches!(error, ClientError::Multi { .. } | ClientError::Refused { .. });
@@ -237,16 +241,18 @@ impl<'a> Recreator<'a> {
                 _ if !is_refusal => return Err(self.stop(error.into())),
                 (Code::BadVersion, _) => return Err(self.stop(error.into())),
                 (code, [znode]) => return self.record_refusal(znode, code),
-                _ => return self.restore_singly(batch),
+                // One refused znode must not hold up the others.
+                _ => return self.restore_in_chunks(&batch, 1),
             }
         }
     }
 
-    /// Restores each znode of a refused batch separately, so that one znode does not hold up the others.
-    fn restore_singly(&mut self, batch: Vec<&Znode>) -> Result<(), CommandError> {
-        for znode in batch {
-            if !self.skip_if_parent_refused(znode) {
-                self.restore(vec![znode])?;
+    fn restore_in_chunks(&mut self, batch: &[&Znode], len: usize) -> Result<(), CommandError> {
+        for chunk in batch.chunks(len) {
+            let chunk: Vec<_> =
+                chunk.iter().copied().filter(|znode| !self.skip_if_parent_refused(znode)).collect();
+            if !chunk.is_empty() {
+                self.restore(chunk)?;
             }
         }
         Ok(())

@@ -229,9 +229,9 @@ impl<'a> CounterAdvancer<'a> {
                 Err(ClientError::Multi { .. } | ClientError::Refused { .. }) if shares.len() > 1 => {
                     counters_per_multi = 1;
                 }
-                // A server closes the connection if a request exceeds its jute.maxbuffer. If the connection was lost for
-                // another reason, the multi may have been applied. Its counters then end up too high, which does no harm.
-                Err(ClientError::ConnectionLost(_)) if shares.len() > 1 => {
+                // If the connection was lost for another reason than the size, the multi may have been applied. Its
+                // counters then end up too high, which does no harm.
+                Err(e) if e.may_be_too_large() && shares.len() > 1 => {
                     self.most_shared = shares.len() / 2;
                     counters_per_multi = self.most_shared;
                 }
