@@ -223,6 +223,7 @@ impl<'a> Recreator<'a> {
         loop {
             let Err(error) = self.attempt(&mut batch) else { return Ok(()) };
             self.is_synced = false;
+            // A batch that has grown on a slow ensemble can exceed a small jute.maxbuffer, and would then fail every time.
             if error.may_be_too_large() && batch.len() > self.pacer.batch_len() {
                 self.pacer.stop_growing();
                 return self.restore_in_chunks(&batch, self.pacer.batch_len());
