@@ -3,7 +3,7 @@
 //! An action takes two steps. Its link opens a confirmation page, which changes nothing. Submitting the form
 //! on that page sends the POST request that performs the action.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::clients::client_facts;
 use super::gaps::Gaps;
@@ -69,7 +69,7 @@ impl Action {
 
     /// Renders the confirmation page: a description of the consequences and a button that performs the
     /// action.
-    pub(crate) fn confirmation(self) -> Markup {
+    pub(crate) fn confirmation(self) -> Html {
         let effect = note(match self {
             Action::EndSession(_) => {
                 "The session's ephemeral znodes will be deleted, so its client will lose its locks. \
@@ -88,7 +88,7 @@ impl Action {
 
     /// Renders the result of the action, with a link back to the page that offered it. After a transfer, `outcome`
     /// has the new leader.
-    pub(crate) fn outcome(self, outcome: &Result<Option<ServerId>, impl std::fmt::Display>) -> Markup {
+    pub(crate) fn outcome(self, outcome: &Result<Option<ServerId>, impl std::fmt::Display>) -> Html {
         let result = match (outcome, self) {
             (Ok(Some(leader)), Action::Transfer(to)) if *leader != to => {
                 Cell::Bad(format!("Member {} has become the leader, and not member {}.", leader.0, to.0))
@@ -101,7 +101,7 @@ impl Action {
 }
 
 /// Renders whose session the operator is about to end.
-pub(crate) fn session_to_end(row: &ClientRow, gaps: &Gaps) -> Markup {
+pub(crate) fn session_to_end(row: &ClientRow, gaps: &Gaps) -> Html {
     html! {
         @if row.connection.is_none() { (gaps.html("list its clients")) }
         (client_facts(row, gaps))
@@ -109,7 +109,7 @@ pub(crate) fn session_to_end(row: &ClientRow, gaps: &Gaps) -> Markup {
 }
 
 /// Renders why an action is not offered.
-pub(crate) fn refusal(why: &impl std::fmt::Display) -> Markup {
+pub(crate) fn refusal(why: &impl std::fmt::Display) -> Html {
     html! { p.warning { "This is not possible here: " (why.to_string()) "." } }
 }
 

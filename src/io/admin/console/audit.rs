@@ -1,6 +1,6 @@
 //! The audit records of all members: the Audit page, and the trail on the page of a znode.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::gaps::Gaps;
 use super::html::{Cell, encode, note, pager};
@@ -20,7 +20,7 @@ impl AuditForm<'_> {
         format!("/console/audit?identity={identity}&path={path}&until={until}")
     }
 
-    pub(crate) fn html(self) -> Markup {
+    pub(crate) fn html(self) -> Html {
         html! {
             form.fields action="/console/audit" method="get" {
                 input name="identity" value=(self.identity) placeholder="principal or user" aria-label="Principal or user";
@@ -32,7 +32,7 @@ impl AuditForm<'_> {
     }
 
     /// Renders the result of this search.
-    pub(crate) fn results(self, trail: &AuditTrail, gaps: &Gaps) -> Markup {
+    pub(crate) fn results(self, trail: &AuditTrail, gaps: &Gaps) -> Html {
         let rows = &trail.records.rows;
         // The next page repeats the last millisecond, so it would make no progress if that filled this page.
         let last = rows.last().filter(|last| trail.records.has_more && last.record.time != self.until);
@@ -46,7 +46,7 @@ impl AuditForm<'_> {
 }
 
 /// Renders the newest records of one znode.
-pub(crate) fn audit_trail(path: &str, trail: &AuditTrail, gaps: &Gaps) -> Markup {
+pub(crate) fn audit_trail(path: &str, trail: &AuditTrail, gaps: &Gaps) -> Html {
     html! {
         h2 { "Audit trail" }
         (records(trail, gaps))
@@ -58,7 +58,7 @@ pub(crate) fn audit_trail(path: &str, trail: &AuditTrail, gaps: &Gaps) -> Markup
     }
 }
 
-fn records(trail: &AuditTrail, gaps: &Gaps) -> Markup {
+fn records(trail: &AuditTrail, gaps: &Gaps) -> Html {
     let rows = trail.records.rows.iter().map(|AuditRow { member, record }| {
         [
             Cell::Code(record.time.clone()),

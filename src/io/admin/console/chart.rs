@@ -1,6 +1,6 @@
 //! Renders line charts as SVG, with time on the x axis.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::units;
 
@@ -23,7 +23,7 @@ pub(crate) struct Sample {
 
 /// Renders a chart of `samples`, which must be sorted by time. The time axis runs from the first sample to
 /// the last.
-pub(crate) fn chart(title: &str, unit: &str, samples: &[Sample]) -> Markup {
+pub(crate) fn chart(title: &str, unit: &str, samples: &[Sample]) -> Html {
     let [first, .., last] = samples else {
         return html! { figure { figcaption { strong { (title) } } p.note { "Not enough measurements yet." } } };
     };

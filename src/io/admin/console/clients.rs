@@ -1,6 +1,6 @@
 //! How a live session and its client appear, on every page that shows one.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::gaps::Gaps;
 use super::html::{Cell, facts};
@@ -36,7 +36,7 @@ pub(super) fn paths(sample: &PathSample) -> Cell {
 }
 
 /// Renders everything that is known about one session.
-pub(super) fn client_facts(row: &ClientRow, gaps: &Gaps) -> Markup {
+pub(super) fn client_facts(row: &ClientRow, gaps: &Gaps) -> Html {
     let unnamed = if row.connection.is_some() { "none" } else { "unknown" };
     let mut rows = vec![
         ("Session", Cell::Session(row.session)),

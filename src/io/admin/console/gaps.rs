@@ -1,6 +1,6 @@
 //! Says which members a page lacks, and where the operator can look instead.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::html::{Cell, note, table};
 use crate::control::member_report::ConsolePort;
@@ -17,7 +17,7 @@ pub(crate) struct OtherConsole {
 
 impl OtherConsole {
     /// Renders a sentence with a link to `target` on that console, or with the reason why a link would not work.
-    pub(crate) fn link(&self, target: &str) -> Markup {
+    pub(crate) fn link(&self, target: &str) -> Html {
         let ConsolePort { port, has_https, is_loopback } = self.port;
         let ip = self.host.parse::<std::net::IpAddr>();
         let is_this_host = ip.as_ref().map_or(self.host == "localhost", |ip| ip.is_loopback());
@@ -50,7 +50,7 @@ impl Gaps {
     }
 
     /// Renders a warning for each member. `what` completes the sentence "Member 2 did not".
-    pub(super) fn html(&self, what: &str) -> Markup {
+    pub(super) fn html(&self, what: &str) -> Html {
         html! {
             @for MissingMember { member, reason } in &self.missing {
                 p.warning {
@@ -69,7 +69,7 @@ impl Gaps {
         &self,
         heads: [&str; N],
         rows: impl IntoIterator<Item = [Cell; N]>,
-    ) -> Markup {
+    ) -> Html {
         let mut rows = rows.into_iter().peekable();
         if rows.peek().is_none() && !self.is_empty() {
             return note("Unknown: nothing was found, but not every member has answered.");

@@ -1,19 +1,19 @@
 //! The history of a subtree, as it appears on the page of a znode.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::html::{Cell, encode, note, table};
 use crate::history::timeline::Timeline;
 
 /// Renders the link that asks for the history. A search of the log is too expensive for every visit of a znode.
-pub(crate) fn history_link(path: &str) -> Markup {
+pub(crate) fn history_link(path: &str) -> Html {
     html! {
         h2 #history { "History" }
         p.pager { a href={ "/console/tree?path=" (encode(path)) "&history=1#history" } { "Search the log for changes of this subtree" } }
     }
 }
 
-pub(crate) fn history(timeline: &Timeline) -> Markup {
+pub(crate) fn history(timeline: &Timeline) -> Html {
     let events = timeline.events.iter().rev().map(|row| {
         [
             Cell::Code(row.time.clone()),

@@ -1,6 +1,6 @@
 //! The building blocks that all console pages share: cells, tables and the page layout.
 
-use maud::{DOCTYPE, Markup, Render, html};
+use maud::{DOCTYPE, Html, Output, ToHtml, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::text::{exact, exact_path, reveal_invisible};
@@ -110,9 +110,9 @@ impl Cell {
     }
 }
 
-impl Render for Cell {
-    fn render(&self) -> Markup {
-        match self {
+impl ToHtml for Cell {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(match self {
             Cell::Empty => html! {},
             Cell::Text(text) => exact(text),
             Cell::Number(text) => html! { (text) },
@@ -137,12 +137,12 @@ impl Render for Cell {
                     span.share { meter max="100" high="79.5" optimum="0" value=(percent) {} " " (percent) " %" }
                 }
             }
-        }
+        });
     }
 }
 
 /// Renders a link to the znode at `path`. A very long `text` is truncated.
-fn znode_link(path: &str, text: &str) -> Markup {
+fn znode_link(path: &str, text: &str) -> Html {
     let text = match text.char_indices().nth(CONSOLE_PATH_CHARS) {
         Some((end, _)) => html! { (exact_path(text.split_at(end).0)) "…" },
         None => exact_path(text),
@@ -155,7 +155,7 @@ fn znode_link(path: &str, text: &str) -> Markup {
 }
 
 /// Renders a table. Columns that are empty in every row are omitted.
-pub(crate) fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Markup {
+pub(crate) fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<Item = [Cell; N]>) -> Html {
     let rows: Vec<[Cell; N]> = rows.into_iter().collect();
     if rows.is_empty() {
         return note("none");
@@ -184,17 +184,17 @@ pub(crate) fn table<const N: usize>(heads: [&str; N], rows: impl IntoIterator<It
 }
 
 /// Renders a list of labeled values.
-pub(crate) fn facts(rows: &[(&str, Cell)]) -> Markup {
+pub(crate) fn facts(rows: &[(&str, Cell)]) -> Html {
     html! { dl { @for (name, value) in rows { div { dt { (name) } dd { (value) } } } } }
 }
 
 /// Renders a paragraph of explanatory text.
-pub(crate) fn note(text: &str) -> Markup {
+pub(crate) fn note(text: &str) -> Html {
     html! { p.note { (text) } }
 }
 
 /// Renders the links to the first and the next page of a list. A link is omitted if its URL is `None`.
-pub(crate) fn pager(first: Option<String>, next: Option<String>) -> Markup {
+pub(crate) fn pager(first: Option<String>, next: Option<String>) -> Html {
     html! {
         @if first.is_some() || next.is_some() {
             p.pager {
@@ -229,7 +229,7 @@ pub(crate) struct Frame<'a> {
 
 impl Frame<'_> {
     /// Renders a complete HTML document around `content`.
-    pub(crate) fn page(&self, content: &Markup) -> String {
+    pub(crate) fn page(&self, content: &Html) -> String {
         let page = html! {
             (DOCTYPE)
             html lang="en" {
@@ -256,7 +256,7 @@ impl Frame<'_> {
         reveal_invisible(&page.into_string())
     }
 
-    fn header(&self) -> Markup {
+    fn header(&self) -> Html {
         html! {
             header {
                 strong { "Oxkeeper" }

@@ -3,7 +3,7 @@
 //!
 //! An unknown value is omitted instead of being shown as zero.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::action::Action;
 use super::chart::{Sample, chart};
@@ -103,7 +103,7 @@ pub(crate) struct Overview {
 }
 
 impl Overview {
-    pub(crate) fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Html {
         let expiries = self
             .expiries
             .iter()
@@ -127,7 +127,7 @@ impl Overview {
         }
     }
 
-    fn charts(&self) -> Markup {
+    fn charts(&self) -> Html {
         let series = |value: fn(&HistoryPoint) -> f64| -> Vec<Sample> {
             // The history uses the monotonic clock, but the charts are labeled with wall-clock times.
             let wall_ms =
@@ -148,7 +148,7 @@ impl Overview {
         }
     }
 
-    fn server_facts(&self) -> Markup {
+    fn server_facts(&self) -> Html {
         let Overview { server, gauges, .. } = self;
         let gauge = |value: i64| value.max(0).unsigned_abs();
         let latency = format!(
@@ -188,7 +188,7 @@ pub(crate) fn without_date(version: &str) -> &str {
 }
 
 impl EnsembleView {
-    fn html(&self) -> Markup {
+    fn html(&self) -> Html {
         html! {
             h2 { "Ensemble" }
             @for site in [MemberSite::Only, MemberSite::First, MemberSite::Second, MemberSite::Neither] { (self.site(site)) }
@@ -197,7 +197,7 @@ impl EnsembleView {
     }
 
     /// Renders the members of one site, or nothing if the site has none.
-    fn site(&self, site: MemberSite) -> Markup {
+    fn site(&self, site: MemberSite) -> Html {
         let members: Vec<&MemberLine> = self.members.iter().filter(|member| member.site == site).collect();
         let serving = members
             .iter()
@@ -220,7 +220,7 @@ impl EnsembleView {
         }
     }
 
-    fn card(&self, member: &MemberLine) -> Markup {
+    fn card(&self, member: &MemberLine) -> Html {
         let role = member.report.as_ref().map_or("", |report| report.role.as_str());
         let state = match member.health {
             MemberHealth::Serving => Cell::Good(role.to_owned()),

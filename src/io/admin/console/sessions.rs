@@ -1,6 +1,6 @@
 //! The console's paginated lists of live and ended sessions across the whole ensemble.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::action::Action;
 use super::audit::AuditForm;
@@ -59,7 +59,7 @@ impl SessionsPage {
         format!("/console/sessions?show={list}&find={}", encode(&self.find))
     }
 
-    pub(crate) fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Html {
         let (shown, table) = match &self.rows {
             SessionRows::Live(rows) => (None, self.live_table(rows)),
             SessionRows::Ended(list, rows) => (Some(*list), self.ended_table(rows)),
@@ -85,7 +85,7 @@ impl SessionsPage {
         }
     }
 
-    fn live_table(&self, sessions: &[ClientRow]) -> Markup {
+    fn live_table(&self, sessions: &[ClientRow]) -> Html {
         if let [row] = sessions
             && self.find == SessionId(row.session).to_string()
         {
@@ -138,7 +138,7 @@ impl SessionsPage {
         }
     }
 
-    fn one_session(&self, row: &ClientRow) -> Markup {
+    fn one_session(&self, row: &ClientRow) -> Html {
         html! {
             (client_facts(row, &self.gaps))
             p.pager {
@@ -153,7 +153,7 @@ impl SessionsPage {
         }
     }
 
-    fn ended_table(&self, sessions: &[EndedLine]) -> Markup {
+    fn ended_table(&self, sessions: &[EndedLine]) -> Html {
         let rows = sessions.iter().map(|EndedLine { member, session }| {
             let heard = session.last_heard().map(|heard| {
                 let about = if matches!(heard, LastHeard::AtTheLatest(_)) { "about " } else { "" };

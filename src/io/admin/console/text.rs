@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Returns whether a browser would show nothing for `c`, show it like a space, or let it change the text around it.
 fn is_invisible(c: char) -> bool {
@@ -17,7 +17,7 @@ fn is_invisible(c: char) -> bool {
 
 /// Renders one line of text. It marks the spaces that a browser would drop, and the line breaks and tabs, which
 /// [`reveal_invisible`] leaves alone.
-pub(super) fn exact(text: &str) -> Markup {
+pub(super) fn exact(text: &str) -> Html {
     let is_dropped = |at: usize| {
         let (before, after) = (&text[..at], &text[at + 1..]);
         before.is_empty() || after.is_empty() || before.ends_with(' ') || after.starts_with(' ')
@@ -39,7 +39,7 @@ pub(super) fn exact(text: &str) -> Markup {
 }
 
 /// Like [`exact`], but also marks a space at either end of a component.
-pub(super) fn exact_path(path: &str) -> Markup {
+pub(super) fn exact_path(path: &str) -> Html {
     html! { @for (at, name) in path.split('/').enumerate() { @if at > 0 { "/" } (exact(name)) } }
 }
 

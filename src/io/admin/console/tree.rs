@@ -3,7 +3,7 @@
 //! This module makes no access decisions. The caller checks the ACL and leaves everything that the user may
 //! not see out of the [`ZnodeView`].
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::clients::client_facts;
 use super::gaps::Gaps;
@@ -81,7 +81,7 @@ pub(crate) struct SearchResults<'a> {
 }
 
 /// Renders the session that owns an ephemeral znode.
-pub(crate) fn holder(id: SessionId, row: Option<&ClientRow>, gaps: &Gaps) -> Markup {
+pub(crate) fn holder(id: SessionId, row: Option<&ClientRow>, gaps: &Gaps) -> Html {
     html! {
         h2 { "Held by" }
         @if row.is_none_or(|row| row.connection.is_none()) { (gaps.html("list its clients")) }
@@ -90,7 +90,7 @@ pub(crate) fn holder(id: SessionId, row: Option<&ClientRow>, gaps: &Gaps) -> Mar
 }
 
 /// Renders a link to the path that the user has probably meant, if `path` has stray spaces or slashes.
-fn suggestion(path: &str) -> Markup {
+fn suggestion(path: &str) -> Html {
     let names: Vec<&str> = path.split('/').map(str::trim).filter(|name| !name.is_empty()).collect();
     let tidy = format!("/{}", names.join("/"));
     html! { @if tidy != path { p { "Did you mean " (Cell::znode(&tidy)) "?" } } }
@@ -105,8 +105,8 @@ pub(crate) fn tree(
     znode: &ZnodeView,
     as_hex: bool,
     found: Option<&SearchResults<'_>>,
-    holder: &Markup,
-) -> Markup {
+    holder: &Html,
+) -> Html {
     html! {
         p { (breadcrumbs(path)) }
         (forms(path, found.map_or("", |found| found.substring)))
@@ -150,7 +150,7 @@ pub(crate) fn tree(
     }
 }
 
-fn children_table(path: &str, page: &ChildPage, total: u64) -> Markup {
+fn children_table(path: &str, page: &ChildPage, total: u64) -> Html {
     let rows = page.children.iter().map(|Child { name, summary }| {
         let link = Cell::Znode { path: format!("{}/{name}", path.trim_end_matches('/')), text: name.clone() };
         match summary {
@@ -201,7 +201,7 @@ fn kind(owner: Owner) -> String {
 ///
 /// Each link repeats the path up to that ancestor, so the total size would grow quadratically with the depth.
 /// Once the links have used [`CONSOLE_ANCESTOR_BYTES`], only the direct parent is still linked.
-fn breadcrumbs(path: &str) -> Markup {
+fn breadcrumbs(path: &str) -> Html {
     let mut ancestor = String::new();
     let mut linked_bytes = 0;
     let names = || path.split('/').filter(|name| !name.is_empty());
@@ -223,7 +223,7 @@ fn breadcrumbs(path: &str) -> Markup {
 }
 
 /// Renders two forms: one to jump to any path, and one to search below the current znode.
-fn forms(path: &str, part: &str) -> Markup {
+fn forms(path: &str, part: &str) -> Html {
     html! {
         div.forms {
             form action="/console/tree" method="get" {
@@ -240,7 +240,7 @@ fn forms(path: &str, part: &str) -> Markup {
 }
 
 /// Renders a znode's data. `data` may be only a prefix of it, and `length` is its full size in bytes.
-fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Markup {
+fn data_html(path: &str, data: Option<&[u8]>, length: i32, as_hex: bool) -> Html {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return note("none") };
     let length = u64::from(length.unsigned_abs());
     let is_cut = (data.len() as u64) < length;
@@ -345,7 +345,7 @@ fn hex(data: &[u8]) -> String {
     lines.collect()
 }
 
-fn acl_table(acl: &[Acl]) -> Markup {
+fn acl_table(acl: &[Acl]) -> Html {
     let rows = acl.iter().take(CONSOLE_ROWS).map(|entry| {
         // Highlight entries that allow everyone to do more than read.
         let is_open = entry.id.scheme == "world" && entry.perms & !perms::READ != 0;
@@ -400,7 +400,7 @@ fn permission_letters(of: i32) -> String {
     all.iter().filter(|(bit, _)| of & bit != 0).map(|(_, letter)| letter).collect()
 }
 
-fn stat_facts(stat: &Stat, owner: Owner) -> Markup {
+fn stat_facts(stat: &Stat, owner: Owner) -> Html {
     let zxid = |zxid: i64| Cell::Code(format!("0x{zxid:x}"));
     let versions = format!("{} / {} / {}", stat.version, stat.cversion, stat.aversion);
     facts(&[

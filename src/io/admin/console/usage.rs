@@ -1,7 +1,7 @@
 //! The console's Usage page, which shows the load that clients put on the ensemble: their requests, their use of the
 //! configured limits, and the largest subtrees.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::clients;
 use super::gaps::Gaps;
@@ -66,7 +66,7 @@ impl Unit {
 }
 
 /// Renders the Usage page. `local` is `None` while this server is not serving.
-pub(crate) fn usage(demand: &ClientLoad, local: Option<(&UsageFacts, &[LimitLine])>) -> Markup {
+pub(crate) fn usage(demand: &ClientLoad, local: Option<(&UsageFacts, &[LimitLine])>) -> Html {
     let ClientLoad { report, sessions, gaps } = demand;
     let client = |name: &str| {
         let target = sessions_url(name.strip_prefix("ip:").unwrap_or(name));
@@ -102,7 +102,7 @@ pub(crate) fn usage(demand: &ClientLoad, local: Option<(&UsageFacts, &[LimitLine
     }
 }
 
-fn busiest_sessions(sessions: &[ClientRow], gaps: &Gaps) -> Markup {
+fn busiest_sessions(sessions: &[ClientRow], gaps: &Gaps) -> Html {
     let rows = sessions.iter().filter_map(|row| {
         let connection = row.connection.as_ref().filter(|connection| connection.requests_per_minute > 0)?;
         Some([
@@ -137,13 +137,7 @@ pub fn load_figures(load: &Load) -> [String; 7] {
     ]
 }
 
-fn busiest(
-    title: &str,
-    loads: &LoadTable,
-    columns: usize,
-    link: impl Fn(&str) -> Cell,
-    gaps: &Gaps,
-) -> Markup {
+fn busiest(title: &str, loads: &LoadTable, columns: usize, link: impl Fn(&str) -> Cell, gaps: &Gaps) -> Html {
     let mut heads = [title; 8];
     heads[1..].copy_from_slice(&LOAD_HEADINGS);
     let rows = loads.highest(&Load::MEASURES, TOP_PRINTED).into_iter().map(|(name, load)| -> [Cell; 8] {
@@ -154,7 +148,7 @@ fn busiest(
     gaps.table(heads, rows)
 }
 
-fn limits(limits: &[LimitLine]) -> Markup {
+fn limits(limits: &[LimitLine]) -> Html {
     let rows = limits.iter().flat_map(|line| {
         line.figures.iter().enumerate().map(move |(at, figure)| {
             // The counters cover all keys of a limit together, so show them only in its first row.
@@ -181,7 +175,7 @@ fn limits(limits: &[LimitLine]) -> Markup {
 
 /// Renders a table of large znodes with their sizes relative to `jute.maxbuffer`, or nothing if there are
 /// none.
-fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> Markup {
+fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> Html {
     let rows = znodes.iter().map(|znode| {
         let share = Cell::Utilization { used: znode.bytes, limit: max_buffer };
         [Cell::znode(&znode.path), Cell::count(znode.children), Cell::bytes(znode.bytes), share]
@@ -190,7 +184,7 @@ fn large(title: &str, znodes: &[LargeZnode], max_buffer: u64) -> Markup {
 }
 
 /// Renders the total size of the tree and a table of its largest subtrees.
-fn stored(facts: &UsageFacts) -> Markup {
+fn stored(facts: &UsageFacts) -> Html {
     let rows = facts.largest.iter().map(|part| {
         [
             Cell::znode(&part.path),

@@ -1,6 +1,6 @@
 //! The console's Watches page, which shows who watches which znode.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::gaps::Gaps;
 use super::html::{Cell, encode, note, pager};
@@ -20,7 +20,7 @@ pub(super) fn watches_url(find: &str) -> String {
 }
 
 impl WatchesPage<'_> {
-    pub(crate) fn html(&self) -> Markup {
+    pub(crate) fn html(&self) -> Html {
         let rows = self.watches.rows.iter().map(|row| {
             let path = &row.position.path;
             [

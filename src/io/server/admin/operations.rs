@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::members::NoAnswer;
 use super::session_lists;
@@ -27,7 +27,7 @@ pub(crate) enum OperationError {
 pub(crate) type Outcome = Result<Option<ServerId>, OperationError>;
 
 /// Renders what the action would do, with its button unless it is certain to fail.
-pub(super) fn confirmation(visit: &ConsoleRequest<'_>, action: Action) -> Markup {
+pub(super) fn confirmation(visit: &ConsoleRequest<'_>, action: Action) -> Html {
     if visit.context.state().serving().is_none() {
         return refusal(&ActionError::NotServing);
     }
@@ -75,7 +75,7 @@ pub(super) fn perform(visit: &ConsoleRequest<'_>, action: Action) -> Outcome {
 }
 
 /// Renders where a transfer can be made that the leader did not accept from here.
-pub(super) fn other_way(visit: &ConsoleRequest<'_>, error: &OperationError) -> Markup {
+pub(super) fn other_way(visit: &ConsoleRequest<'_>, error: &OperationError) -> Html {
     let OperationError::NotAccepted { leader, .. } = error else { return html! {} };
     html! {
         // A link from another site must not lead to an action, so this one leads to the page that offers it.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::browse;
 use super::ensemble_view::{MemberReports, ensemble_problems, member_lines};
@@ -249,7 +249,7 @@ fn expiries(visit: &ConsoleRequest<'_>) -> Vec<UpcomingExpiry> {
     expiries
 }
 
-fn watches(visit: &ConsoleRequest<'_>) -> Markup {
+fn watches(visit: &ConsoleRequest<'_>) -> Html {
     let find = search_text(visit.parameter("find").unwrap_or_default());
     let filter = match parse_session(&find).filter(|_| find.starts_with("0x")) {
         Some(session) => WatchFilter::Session(session.0),
@@ -266,7 +266,7 @@ fn watches(visit: &ConsoleRequest<'_>) -> Markup {
     WatchesPage { find: &find, is_first: query.after.is_none(), watches, gaps }.html()
 }
 
-fn usage(visit: &ConsoleRequest<'_>) -> Markup {
+fn usage(visit: &ConsoleRequest<'_>) -> Html {
     let busiest = ClientQuery { order: ClientOrder::Requests, limit: TOP_PRINTED, ..ClientQuery::default() };
     let ((report, sessions), gaps) = visit.view(|members| (members.load(), members.clients(&busiest).rows));
     let limits = serving(visit)
@@ -276,7 +276,7 @@ fn usage(visit: &ConsoleRequest<'_>) -> Markup {
 }
 
 /// Audit records name users and znodes regardless of any ACL, so only operators may see them.
-fn audit(visit: &ConsoleRequest<'_>) -> Markup {
+fn audit(visit: &ConsoleRequest<'_>) -> Html {
     if !visit.is_operator() {
         return note("The audit records need a login with the role operate.");
     }
@@ -311,7 +311,7 @@ fn parse_utc(text: &str) -> Option<i64> {
 }
 
 /// Renders one znode and, if the user searched for a name, the matches below that znode.
-fn tree(visit: &ConsoleRequest<'_>, path: &str) -> Markup {
+fn tree(visit: &ConsoleRequest<'_>, path: &str) -> Html {
     let as_hex = visit.parameter("as") == Some("hex");
     let without_znode = |view| console::tree::tree(path, &view, as_hex, None, &html! {});
     if let Err(why) = path::validate(path) {
@@ -344,7 +344,7 @@ fn tree(visit: &ConsoleRequest<'_>, path: &str) -> Markup {
 
 /// Renders the owner of an ephemeral znode. The `dump` command gives it to every user of the console, whatever the ACL
 /// and the policies say.
-fn holder(visit: &ConsoleRequest<'_>, shared: &Shared, path: &str) -> Markup {
+fn holder(visit: &ConsoleRequest<'_>, shared: &Shared, path: &str) -> Html {
     let owner = shared.store().tree.get(path).map(|znode| znode.owner());
     let Some(Owner::Session(id)) = owner else { return html! {} };
     let (row, gaps) = session_lists::session(visit, SessionId(id));
@@ -352,7 +352,7 @@ fn holder(visit: &ConsoleRequest<'_>, shared: &Shared, path: &str) -> Markup {
 }
 
 /// Renders the newest events of a subtree from this member's log, with all members' records of their sessions.
-fn history(visit: &ConsoleRequest<'_>, shared: &Shared, reader: &TreeReader<'_>, path: &str) -> Markup {
+fn history(visit: &ConsoleRequest<'_>, shared: &Shared, reader: &TreeReader<'_>, path: &str) -> Html {
     let query = LogQuery {
         subject: Subject::Subtree(path.to_owned()),
         since_ms: None,
@@ -377,7 +377,7 @@ fn history(visit: &ConsoleRequest<'_>, shared: &Shared, reader: &TreeReader<'_>,
     console::history::history(&Timeline::new(&query.subject, &log, records, problems.collect()))
 }
 
-fn audit_records(visit: &ConsoleRequest<'_>, path: &str) -> Markup {
+fn audit_records(visit: &ConsoleRequest<'_>, path: &str) -> Html {
     // Members are normally configured alike, and a site without an audit log should not be told so on every page.
     if !visit.is_operator() || visit.context.audit().is_none() {
         return html! {};

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use maud::{PreEscaped, html};
+use maud::{Html, html};
 use tracing::{info, warn};
 
 use super::advice::RoleAdvice;
@@ -454,7 +454,9 @@ impl AdminSite {
     /// Renders the list of commands for a script, in the same format as ZooKeeper.
     fn links(&self) -> String {
         let names = Command::ALL.iter().map(|command| command.name());
-        html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (PreEscaped("\n<br/>\n")) } }.into_string()
+        let line_break = Html::from_already_escaped_const("\n<br/>\n");
+        html! { @for name in names { a href={ (self.commands) "/" (name) } { (name) } (line_break) } }
+            .into_string()
     }
 }
 
