@@ -4,6 +4,9 @@ use super::{Sample, assert_says};
 use crate::data_files::backup::{read_tree, run, run_ok, spec};
 use crate::data_files::files::state_of;
 use crate::support::ox;
+use oxkeeper::os::disk::RealDisk;
+use oxkeeper_core::storage::{Dirs, session_secret};
+use oxkeeper_core::types::session_secret::SecretStage;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -34,6 +37,9 @@ fn a_data_directory_is_served() {
 #[test]
 fn an_interrupted_installation_of_a_snapshot_is_completed() {
     for sample in Sample::all("installing") {
+        if sample.is_since("0.8.0") {
+            run_ok(&["resolve", "--standalone", "--data-dir", sample.arg()]);
+        }
         let server = ox::start(&spec(&sample.path)).unwrap();
         assert_eq!(read_tree(&server.address()).keys().collect::<Vec<_>>(), ["/", "/first", "/second"]);
         // Only the marks show that the snapshot has replaced this log.
@@ -41,6 +47,30 @@ fn an_interrupted_installation_of_a_snapshot_is_completed() {
         assert!(!sample.path.join(log).exists());
         let set_aside = fs::read(sample.path.join("before-snapshot-1").join(log)).unwrap();
         assert!(set_aside == fs::read(sample.original.join(log)).unwrap());
+    }
+}
+
+#[test]
+fn a_member_does_not_start_as_a_standalone_server() {
+    for sample in Sample::all("exact").filter(|sample| sample.is_since("0.8.0")) {
+        let refusal = ox::start(&spec(&sample.path)).err().expect("the server has started");
+        assert_says(&refusal, &["lists no other voter"]);
+    }
+}
+
+#[test]
+fn session_secrets_have_their_keys_and_stages() {
+    for (name, stage) in [("data", SecretStage::Held), ("member/logs", SecretStage::InUse)] {
+        for sample in Sample::all(name).filter(|sample| sample.is_since("0.8.0")) {
+            let dirs = Dirs::new(&sample.path, &sample.path);
+            let secret = session_secret::load(&RealDisk::new(), &dirs).unwrap().unwrap();
+            let key: String = secret.key.0.iter().map(|byte| format!("{byte:02x}")).collect();
+            assert_eq!(secret.stage, stage);
+            assert_says(
+                &fs::read_to_string(sample.original.join("oxkeeper/session-secret")).unwrap(),
+                &[&key],
+            );
+        }
     }
 }
 
@@ -74,7 +104,10 @@ fn a_conflict_shows_both_histories() {
         let spans = said.lines().filter(|line| line.contains("written by a leader"));
         let spans: Vec<_> =
             spans.map(|line| (line.trim().split(':').next().unwrap(), line.ends_with("only here"))).collect();
-        let shared = ("0x100000001 to 0x100000003", false);
+        // In one sample, the first leader logged an empty transaction before it stopped.
+        let last = if sample.original.join("version-2/log.100000004").exists() { 4 } else { 3 };
+        let shared = format!("0x100000001 to 0x10000000{last}");
+        let shared = (shared.as_str(), false);
         assert_eq!(
             spans,
             [shared, ("0x200000001 to 0x200000003", true), shared, ("0x300000001 to 0x300000003", true)]
@@ -103,7 +136,7 @@ fn the_witness_of_a_log_directory_reveals_its_loss() {
 
 fn has_stable_inodes(path: &Path) -> bool {
     use oxkeeper_core::disk::Disk as _;
-    oxkeeper::os::disk::RealDisk::new().identity(path).is_some()
+    RealDisk::new().identity(path).is_some()
 }
 
 #[test]

@@ -36,6 +36,9 @@ const FORMATS: &[(&str, &[&str])] = &[
     ("kerberos/krb5.seen", &["0.2.0"]),
     ("groups.cache", &["0.2.0"]),
     ("garbled/oxkeeper.claim", &["0.4.0"]),
+    ("exact/oxkeeper/member", &["0.8.0"]),
+    ("data/oxkeeper/session-secret", &["0.8.0"]),
+    ("member/logs/oxkeeper/session-secret", &["0.8.0"]),
     // Copies of replaced data.
     ("before-promotion-1/README", &[SECOND_BUILD]),
     ("conflict/before-resync-200000003/README", &[THIRD_BUILD]),

@@ -1,0 +1,21 @@
+# shellcheck shell=sh
+# Source this file at the end of the component's environment script. It expects this directory at
+# /etc/oxkeeper-clients/kafka.
+oxkeeper_flags="-Dzookeeper.client.secure=true \
+    -Dzookeeper.ssl.trustStore.location=/etc/oxkeeper-clients/ca.pem \
+    -Dzookeeper.clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty \
+    -Dzookeeper.sasl.client.canonicalize.hostname=false \
+    -Doxkeeper.client.host=$(hostname -f | tr '[:upper:]' '[:lower:]')"
+
+# oxkeeper_jaas FILE FLAGS: prints the flag for a JAAS file in this directory, unless FLAGS already name a JAAS file.
+# A JVM reads only one, so copy the Client section into the component's own file in that case.
+oxkeeper_jaas() {
+    case $2 in
+        *-Djava.security.auth.login.config=*) ;;
+        *) echo "-Djava.security.auth.login.config=/etc/oxkeeper-clients/kafka/$1" ;;
+    esac
+}
+
+KAFKA_OPTS="${KAFKA_OPTS:-} $oxkeeper_flags"
+KAFKA_OPTS="$KAFKA_OPTS $(oxkeeper_jaas jaas.conf "$KAFKA_OPTS")"
+export KAFKA_OPTS
