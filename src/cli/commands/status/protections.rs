@@ -31,7 +31,9 @@ impl SecretSummary {
         let stage = match report.stage {
             _ if report.has_file => "from sessionSecret.file",
             Stage::Absent => "none yet",
-            Stage::Held => "stored, but not used for new sessions until all members support it",
+            Stage::Held => {
+                "stored, but not used for new sessions until all members have supported it for sessionSecret.delayMs"
+            }
             Stage::InUse => "in use",
             Stage::Retired => "retired",
         };

@@ -26,8 +26,7 @@ pub(super) fn check(settings: &Settings, process: Option<&JavaProcess>, report: 
         if let Some(permitted) = EnctypeList::Permitted.types() {
             check_key_types(settings, &Krb5Conf::of_process(), &permitted, report);
         }
-        report
-            .skip("Kerberos logins, which need the KDC: run oxkeeper doctor keytab with this configuration");
+        report.skip("Kerberos logins, which need the KDC: run oxkeeper doctor keytab --config ZOO_CFG");
     }
     if let Some(process) = process
         && (needs_kdc || settings.accepts_kerberos())
