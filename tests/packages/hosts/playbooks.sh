@@ -103,7 +103,12 @@ scenario_playbooks() {
     setup --backups --renew > /dev/null
     holds 'backups are scheduled and certificates renewed' undisturbed restarts_no_member play apply
     holds 'the members present the new certificates' each presents_issued
-    holds 'they have backups' each on 'systemctl is-active oxkeeper-backup.timer && ls /var/backups/oxkeeper/auto-*'
+    holds 'they have backups' each on 'systemctl is-active oxkeeper-backup.timer && ls /var/backups/oxkeeper/auto-* /var/lib/oxkeeper/oxkeeper/last-backup'
+    setup --backups=false > /dev/null
+    holds 'backups are turned off' undisturbed restarts_no_member play apply
+    holds 'the plan has said so' said 'disable oxkeeper-backup.timer'
+    holds 'the members keep their archives, and report no age' each on \
+        'ls /var/backups/oxkeeper/auto-* && [ ! -e /var/lib/oxkeeper/oxkeeper/last-backup ] && ! systemctl is-active oxkeeper-backup.timer'
     holds 'a key is added' undisturbed change_key ktadd
     # The manual waits for the tickets of the old key to expire.
     holds 'the elector gets a new ticket' restart_elector

@@ -47,6 +47,11 @@ is_timer_wrong() {
     esac
 }
 
+timer_change() {
+    is_timer_wrong || return 0
+    if [ "$BACKUPS" = true ]; then echo "enable $TIMER"; else echo "disable $TIMER"; fi
+}
+
 # The first backup runs at once, to show that it works.
 set_timer() {
     is_timer_wrong || return 0
@@ -54,7 +59,8 @@ set_timer() {
         waiting_for "the first backup"
         quietly systemctl start oxkeeper-backup.service && quietly systemctl enable $TIMER && systemctl start $TIMER
     else
-        quietly systemctl disable $TIMER && systemctl stop $TIMER
+        # The server would go on reporting the age of the last backup, which raises an alert.
+        quietly systemctl disable $TIMER && systemctl stop $TIMER && rm -f "$(directories | tail -n 1)/oxkeeper/last-backup"
     fi || fail "The backup timer could not be changed. See journalctl -u oxkeeper-backup on $HOST."
 }
 
@@ -133,7 +139,7 @@ plan() {
     compare_with_clients
     reply_ports
     if [[ $need =~ ^(reload|restart)$ && -d $FILES ]] && is_serving && outdated_credentials > /dev/null; then reply renews true; fi
-    names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || ! is_timer_wrong || echo $TIMER)
+    names=$(sed -n 's|^would change: .*/||p' "$folder/installed"; [ ! -d "$FILES" ] || timer_change)
     # An edit on this host that has been carried over to the setup directory must not block the next change.
     if [ "$need" = nothing ] && [ -d "$FILES" ] && ! $DRY_RUN; then run_installer --adopt || exit 1; fi
     sed -n 's/^origin: /origin=/p' "$folder/installed"
