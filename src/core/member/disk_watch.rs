@@ -22,6 +22,8 @@ enum PendingDiskOp {
     },
     /// A write of `acceptedEpoch` or `currentEpoch`.
     Epoch,
+    /// A write of the automatic session secret.
+    Secret,
     Settle,
     /// An operation whose duration depends on the size of the database.
     Long,
@@ -72,6 +74,7 @@ impl DiskWatchdog {
                 PendingDiskOp::Append { zxid: proposal.zxid, bytes }
             }
             DiskOp::SetAcceptedEpoch(_) | DiskOp::SetCurrentEpoch(_) => PendingDiskOp::Epoch,
+            DiskOp::StoreSecret(_) => PendingDiskOp::Secret,
             DiskOp::Settle => PendingDiskOp::Settle,
             DiskOp::Truncate(_)
             | DiskOp::Install { .. }
@@ -80,7 +83,6 @@ impl DiskWatchdog {
             | DiskOp::CopyOrKeepFiles(_)
             | DiskOp::CopyHistory(_)
             | DiskOp::SaveTail(_)
-            | DiskOp::StoreSecret(_)
             | DiskOp::SaveDivergence(_) => PendingDiskOp::Long,
             // `Find` runs on another thread, and the others have no completion, so none of them shows whether
             // the disk queue is making progress.
@@ -130,18 +132,20 @@ impl DiskWatchdog {
             | DiskDone::FilesCopiedOrKept(_)
             | DiskDone::HistoryCopied(_)
             | DiskDone::TailSaved(_)
-            | DiskDone::SecretStored(_)
-            | DiskDone::DivergenceSaved(_) => {
-                if let Some(at) = self.pending.iter().position(|op| *op == PendingDiskOp::Long) {
-                    self.pending.remove(at);
-                }
-            }
+            | DiskDone::DivergenceSaved(_) => self.remove_oldest(PendingDiskOp::Long),
+            DiskDone::SecretStored(_) => self.remove_oldest(PendingDiskOp::Secret),
             DiskDone::Failed(_) => {
                 self.has_failed = true;
                 self.remove(self.pending.len());
             }
         }
         self.timer = SilenceTimer::new(now);
+    }
+
+    fn remove_oldest(&mut self, answered: PendingDiskOp) {
+        if let Some(at) = self.pending.iter().position(|op| *op == answered) {
+            self.pending.remove(at);
+        }
     }
 
     /// Removes the oldest pending operation of the given kind, and all operations before it.
@@ -198,6 +202,7 @@ mod tests {
     use super::*;
     use crate::disk::{Durable, Synced};
     use crate::replica::StorageState;
+    use crate::types::session_secret::{AutomaticSecret, SecretKey};
     use crate::zab::Proposal;
 
     fn watch() -> DiskWatchdog {
@@ -260,6 +265,18 @@ mod tests {
         watch.record_completed(&DiskDone::NotTruncated(String::new()), now);
         run_until(&mut watch, 601_000);
         assert!(watch.is_stalled());
+    }
+
+    #[test]
+    fn a_pending_write_of_the_secret_is_a_stall() {
+        let mut watch = watch();
+        let secret = AutomaticSecret::held(SecretKey([7; 32]));
+        watch.record_submitted(&DiskOp::StoreSecret(Box::new(secret)));
+        let now = run_until(&mut watch, 1000);
+        assert!(watch.is_stalled());
+        watch.record_completed(&DiskDone::SecretStored(Ok(Box::new(durable(secret)))), now);
+        assert!(!watch.is_stalled());
+        assert_eq!(watch.poll_timeout(), None);
     }
 
     #[test]
