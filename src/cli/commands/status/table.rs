@@ -57,6 +57,7 @@ fn needs_further_checks(report: &EnsembleHealth) -> bool {
     report.safe_to_stop.is_some() || !report.healthy || report.members.iter().any(has_findings)
 }
 
+/// Prints each distinct warning once, with the members that have it.
 fn print_warnings(members: &[ReportedHealth], out: &mut dyn Write) -> io::Result<()> {
     let mut printed = BTreeSet::new();
     for warning in
