@@ -60,7 +60,8 @@ set_timer() {
         quietly systemctl start oxkeeper-backup.service && quietly systemctl enable $TIMER && systemctl start $TIMER
     else
         # The server would go on reporting the age of the last backup, which raises an alert.
-        quietly systemctl disable $TIMER && systemctl stop $TIMER && rm -f "$(directories | tail -n 1)/oxkeeper/last-backup"
+        # The timer is disabled last, so that an interrupted run is repeated.
+        systemctl stop $TIMER && rm -f "$(directories | tail -n 1)/oxkeeper/last-backup" && quietly systemctl disable $TIMER
     fi || fail "The backup timer could not be changed. See journalctl -u oxkeeper-backup on $HOST."
 }
 
