@@ -113,6 +113,24 @@ fn the_capacity_of_a_quorum_counts_whichever_member_leads() {
     assert_eq!([create("/fourth"), create("/fifth")], [0, -1]);
 }
 
+#[test]
+fn a_capacity_below_the_tree_is_a_problem_as_soon_as_it_applies() {
+    let _turn = run_beside_others();
+    let mut group = start(|member| member.lines = vec!["memory.maxDataMb=100".to_owned()]);
+    let mut client = connect(&mut group);
+    assert_eq!(client.create("/large", &vec![7; LARGE], 0).unwrap(), 0);
+    let leader = group.leader(SETTLE).unwrap();
+    let is_low = |group: &mut Group| group.member(leader).ask("hlth").unwrap().contains("memory_low");
+    assert!(!is_low(&mut group));
+
+    let member = group.member(leader);
+    let config = std::fs::read_to_string(member.config()).unwrap();
+    std::fs::write(member.config(), config.replace("DataMb=100", "DataMb=1")).unwrap();
+    let reload = ox::command(&["reload", "--pid", &member.pid().unwrap().to_string()]).output().unwrap();
+    assert!(reload.status.success(), "{reload:?}");
+    assert!(is_low(&mut group), "after the reload");
+}
+
 /// Starts members with little memory, and creates `/large`. Returns a client of the leader and its port.
 fn start_small() -> (Group, Wire, u16) {
     let mut group = start(|member| {

@@ -16,11 +16,9 @@ use crate::os::memory::{MemoryLimit, MemoryLimits, MemoryMeter};
 use crate::replica::{ConnPhase, MemoryGuard, Shared};
 use crate::server::runtime::state::ServerState;
 use crate::server::telemetry::ended_sessions::identity_of;
+use crate::server::telemetry::problems::is_memory_low;
 use crate::types::capacity::{DataCapacity, MemoryDivision, MemoryUse};
 use crate::types::{Frequency, IntervalLimiter};
-
-/// Share of the capacity for znodes from which the server warns. The packaged alert has the same threshold.
-const MEMORY_WARNING_PERCENT: u64 = 80;
 
 /// Interval at which the use of memory is measured, in milliseconds.
 const MEASUREMENT_MS: u64 = 100;
@@ -174,7 +172,7 @@ impl MemoryMonitor {
     fn report(&self, used: u64) {
         let own = &self.metrics.own;
         let capacity = self.guard.own();
-        let is_low = used > capacity.percent(MEMORY_WARNING_PERCENT);
+        let is_low = is_memory_low(used, capacity);
         let refused = self.guard.take_refusals();
         let data_mib = used >> 20;
         if is_low && self.low_warnings.allow(WARNINGS, clock::mono()) {

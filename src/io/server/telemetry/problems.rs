@@ -15,10 +15,13 @@ use crate::storage::Dirs;
 use crate::storage::names::CURRENT_EPOCH;
 use crate::storage::replaced::last_copy;
 use crate::types::ServerRole;
+use crate::types::capacity::DataCapacity;
 use crate::types::usage::is_near_max_buffer;
 
 /// A disk is reported if less than this percentage of it is free.
 const MIN_FREE_DISK_PERCENT: u64 = 10;
+/// Share of the capacity for znodes from which the server warns. The packaged alert has the same threshold.
+const MEMORY_WARNING_PERCENT: u64 = 80;
 /// With more outstanding requests than this, the server is reported as unable to keep up.
 const MAX_OUTSTANDING_REQUESTS: usize = 1000;
 /// The standby site is reported if it lags by at least this many seconds.
@@ -32,6 +35,7 @@ pub(crate) fn all(monitor: &ServerMonitor) -> Vec<Problem> {
     all.extend(of_data_files(monitor));
     all.extend(of_last_copies(monitor));
     all.extend(of_load(monitor));
+    all.extend(of_memory(monitor));
     all.extend(super::protections::problems(monitor.state()));
     all.sort_by_key(|problem| problem.kind);
     all.dedup();
@@ -66,7 +70,6 @@ pub(crate) fn recorded(monitor: &ServerMonitor) -> Vec<Problem> {
         (ProblemKind::AuditUnwritable, own.audit_unwritable.get()),
         (ProblemKind::AuditDroppedEarly, own.audit_dropped_early_until_seconds.get().saturating_sub(now)),
         (ProblemKind::Lagging, own.lagging.get()),
-        (ProblemKind::MemoryLow, own.memory_low.get()),
         (ProblemKind::DamagedFilesKept, own.damaged_sets_kept.get()),
         (ProblemKind::AclsDisabled, own.skip_acl_enabled.get()),
         (ProblemKind::SecretsExposed, own.secrets_readable_by_others.get()),
@@ -132,6 +135,18 @@ fn of_last_copies(monitor: &ServerMonitor) -> Option<Problem> {
     let dirs = Dirs::new(facts.snapshots.parent()?, facts.logs.parent()?);
     let first = last_copy::kept(&RealDisk::new(), &dirs).into_iter().next()?;
     Some(Problem::caused_by(ProblemKind::LastCopyKept, first.display()))
+}
+
+pub(crate) fn is_memory_low(used: u64, capacity: DataCapacity) -> bool {
+    used > capacity.percent(MEMORY_WARNING_PERCENT)
+}
+
+/// The gauge follows a start or a reload only after seconds, by which time a playbook has verified the change.
+fn of_memory(monitor: &ServerMonitor) -> Option<Problem> {
+    let shared = monitor.state().shared()?;
+    let memory = &shared.config().memory;
+    let capacity = memory.configured().unwrap_or_else(|| memory.own());
+    is_memory_low(shared.store().tree.footprint(), capacity).then(|| ProblemKind::MemoryLow.into())
 }
 
 fn of_load(monitor: &ServerMonitor) -> Vec<Problem> {
