@@ -124,8 +124,7 @@ fn list(name: &str) -> Vec<String> {
 #[test]
 fn curators_upstream_tests_pass_as_against_java() {
     let suite = need!("Curator's upstream tests", Suite::prepare());
-    // The lists omit `*Cluster`, `TestReconfiguration` and `TestReadOnly`. These start ZooKeeper in their own process,
-    // and so cannot test another server.
+    // The lists omit the classes that start ZooKeeper in their own process, and so cannot test another server.
     let full = is_full();
     let tests = list(if full { "all.txt" } else { "core.txt" });
     let limit = Duration::from_secs(if full { 1200 } else { 200 });
