@@ -11,7 +11,7 @@ use crate::site::{self, Product};
 use crate::{Result, store_dir, zookeeper};
 
 /// Increment this after changing how actions are executed or observed.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 
 pub fn prepare() -> Result<()> {
     fs::create_dir_all(store_dir())?;

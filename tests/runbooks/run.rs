@@ -214,6 +214,7 @@ impl Run {
         for _ in 0..CLIENT_TRIES {
             if batch::write(self.site.port(id), self.step).is_ok() {
                 self.acknowledged.insert(self.step);
+                self.let_followers_catch_up();
                 return Ok(());
             }
             self.site.await_service(&[id]);
@@ -221,6 +222,14 @@ impl Run {
         match self.product {
             Product::Oxkeeper => Err(format!("member {id} serves reads, but no writes").into()),
             Product::Java => Ok(()),
+        }
+    }
+
+    /// A follower outside the quorum that is killed next could otherwise have less of the batch than in the control.
+    fn let_followers_catch_up(&self) {
+        for (&id, _) in self.latest().members.iter().filter(|(_, member)| member.served().is_some()) {
+            // The member may have been stopped since that observation.
+            let _ = batch::read(self.site.port(id), &self.acknowledged);
         }
     }
 }
