@@ -21,6 +21,8 @@ pub struct Latches {
     calm_since: HashMap<u64, Time>,
     /// The last time at which each session was certainly not doubted.
     undoubted: HashMap<i64, Time>,
+    /// The last time at which each session waited with a reason. A member does not notice the end of that at once.
+    rightly_waited: HashMap<i64, Time>,
 }
 
 impl Check for Latches {
@@ -55,10 +57,12 @@ impl Check for Latches {
                 let is_served_since = |owner| self.undoubted.get(owner).is_some_and(|at| *at > opened);
                 let mut others = owners.iter().filter(|owner| **owner != session).peekable();
                 let is_age_known = leaders == view.book.leaders.len() && !view.shape.local_sessions;
-                if others.peek().is_some()
+                let is_older = others.peek().is_some()
                     && others.all(is_served_since)
-                    && (owners.contains(&session) || is_age_known)
-                {
+                    && (owners.contains(&session) || is_age_known);
+                if !is_older {
+                    self.rightly_waited.insert(session, view.now);
+                } else if self.rightly_waited.get(&session).is_none_or(|at| at + MARGIN < view.now) {
                     return Err(format!("the older session {session:x} waits for a latch at {}", id(who)));
                 }
             }
