@@ -1,13 +1,14 @@
 //! What a connection records for the [rule about latches](crate::replica::latches).
 
-use super::{Conn, ConnPhase};
+use super::Conn;
 use crate::types::{Instant, mutant};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-/// How long a connection must stay open after a silence before its requests count. A client that has given up leaves
-/// its last requests in the network, and they arrive together with the close.
+/// Requests count only if they arrive this long after the one that ended a silence. A client that has given up leaves
+/// its last requests in the network, and they arrive together. Its close may never follow, so an open connection
+/// proves nothing.
 const SETTLING_TIME: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
@@ -40,13 +41,12 @@ impl Conn {
     }
 
     /// Returns the last time at which the client is known to have used its session on this connection.
-    pub(crate) fn last_served(&self, now: Instant) -> Option<Instant> {
+    pub(crate) fn last_served(&self) -> Option<Instant> {
         if mutant::on("resume-ends-latch-doubt") {
             return self.session().map(|session| Instant::from_millis(session.heard_ms()));
         }
         let last = Instant(self.service.last_request.load(Relaxed));
-        let open_until = if self.phase() == ConnPhase::Closed { last } else { now };
-        let has_settled = open_until.since(Instant(self.service.since.load(Relaxed))) >= SETTLING_TIME;
+        let has_settled = last.since(Instant(self.service.since.load(Relaxed))) >= SETTLING_TIME;
         (last.0 != 0 && has_settled).then_some(last)
     }
 

@@ -67,7 +67,7 @@ impl LatchOwners {
         for owner in store.tree.latch_owners().filter(|_| shared.config.guards_latches) {
             let timeout =
                 Duration::from_millis(tracker.get(owner).map_or(0, |status| status.timeout_ms).into());
-            let served = self.last_served(sessions, owner, now);
+            let served = self.last_served(sessions, owner);
             let ask_at = served.map_or(now, |served| served + timeout / 2);
             next = Some(next.map_or(ask_at, |next| next.min(ask_at)));
             if ask_at <= now && self.question.len() < OWNERS_AT_ONCE {
@@ -124,9 +124,9 @@ impl LatchOwners {
     }
 
     /// Keeps the time that a closed connection knows.
-    pub(crate) fn connection_closed(&mut self, shared: &Shared, conn: &Conn, now: Instant) {
+    pub(crate) fn connection_closed(&mut self, shared: &Shared, conn: &Conn) {
         let session = conn.session_id();
-        if let Some(served) = conn.last_served(now).filter(|_| shared.store().tree.owns_latch(session)) {
+        if let Some(served) = conn.last_served().filter(|_| shared.store().tree.owns_latch(session)) {
             self.record(session, served);
         }
     }
@@ -149,13 +149,8 @@ impl LatchOwners {
         self.next_review = Some(self.next_review.map_or(due, |next| next.min(due)));
     }
 
-    pub(crate) fn last_served(
-        &self,
-        sessions: &SessionRegistry,
-        owner: SessionId,
-        now: Instant,
-    ) -> Option<Instant> {
-        let connected = sessions.holder(owner).and_then(|conn| conn.last_served(now));
+    pub(crate) fn last_served(&self, sessions: &SessionRegistry, owner: SessionId) -> Option<Instant> {
+        let connected = sessions.holder(owner).and_then(|conn| conn.last_served());
         connected.max(self.served.get(&owner).copied())
     }
 

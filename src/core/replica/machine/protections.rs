@@ -83,8 +83,7 @@ impl Replica {
 
     /// Returns how long ago this member served each of `owners`, as far as it has.
     pub(crate) fn service_ages(&self, owners: &[SessionId], now: Instant) -> Vec<(SessionId, Duration)> {
-        let age =
-            |owner| Some((owner, now.since(self.latch_owners.last_served(&self.sessions, owner, now)?)));
+        let age = |owner| Some((owner, now.since(self.latch_owners.last_served(&self.sessions, owner)?)));
         owners.iter().copied().filter_map(age).collect()
     }
 

@@ -31,7 +31,7 @@ pub(crate) fn connection_closed(cx: &mut Context<'_>, conn: &Conn) -> Option<Ses
     conn.close_after_flush();
     cx.shared.conns.lock().remove(&conn.id);
     cx.sessions.remove_watches(cx.shared, conn);
-    cx.latch_owners.connection_closed(cx.shared, conn, cx.now.mono);
+    cx.latch_owners.connection_closed(cx.shared, conn);
     let id = conn.session_id();
     // The client may already have resumed the session on a new connection, which must keep it.
     cx.sessions.holder(id).filter(|holder| holder.id == conn.id)?;

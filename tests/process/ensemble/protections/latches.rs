@@ -49,6 +49,9 @@ fn ensemble_only_a_newer_session_waits_until_a_latch_owner_is_heard_or_expires()
                 [waiting_session(ports[1])?, waiting_session(ports[2])?, waiting_session(ports[2])?];
             assert_eq!(older.children("/latch")?.len(), 1);
             if is_heard {
+                // The first request after a silence may be an old one, and does not count.
+                owner.get("/latch")?;
+                sleep(Duration::from_millis(400));
                 owner.get("/latch")?;
             }
             for newer in &mut waiting {
