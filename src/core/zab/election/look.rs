@@ -101,14 +101,16 @@ impl Election {
         }
     }
 
-    /// Whether `from` has won this round with a better vote than this member's, and has not begun a new epoch.
+    /// Whether `from` has won this round or a later one with a better vote than this member's, and has not begun a
+    /// new epoch.
     ///
-    /// Its vote has then been lost on the way. The winner may depend on this member, for example if it has counted a
-    /// server with a cloned id that it does not admit as a learner.
+    /// Its vote has then been lost on the way, or was cast while this member was down. The winner may depend on this
+    /// member, for example if one of its voters has crashed since, or has a cloned id and is not admitted as a learner.
     fn is_missed_vote(&self, from: ServerId, note: &Notification) -> bool {
         let ElectionState::Looking(round) = &self.state else { return false };
         (note.state, note.leader) == (PeerState::Leading, from)
-            && (note.election_epoch, note.peer_epoch) == (self.logical_clock, round.proposed.epoch)
+            && note.election_epoch >= self.logical_clock
+            && note.peer_epoch == round.proposed.epoch
             && Candidate::of(note).beats(&round.proposed)
             && !mutant::on("missed-vote-of-winner-ignored")
     }

@@ -83,7 +83,7 @@ fn a_resigned_member_reports_no_role_and_later_counts_the_votes_it_received() {
 }
 
 #[test]
-fn a_member_joins_the_winner_of_its_round_although_it_has_missed_the_vote() {
+fn a_member_joins_the_winner_of_its_round_or_a_later_one_although_it_has_missed_the_vote() {
     crate::types::mutant::assert_detects(&["missed-vote-of-winner-ignored"], || {
         let state_after = |note| {
             let mut election = election();
@@ -92,6 +92,7 @@ fn a_member_joins_the_winner_of_its_round_although_it_has_missed_the_vote() {
             election.state()
         };
         assert_eq!(state_after(note(2, 1)), PeerState::Following);
+        assert_eq!(state_after(note(2, 4)), PeerState::Following);
         assert_eq!(state_after(note(2, 0)), PeerState::Looking);
         assert_eq!(state_after(Notification { peer_epoch: 2, ..note(2, 1) }), PeerState::Looking);
         assert_eq!(state_after(Notification { zxid: Zxid::new(1, 4), ..note(2, 1) }), PeerState::Looking);
