@@ -25,6 +25,9 @@ pub struct MemberRecord {
     /// The log as it was before a truncation or snapshot installation that is still in progress. A crash
     /// during that operation may leave either version on disk.
     pub previous_log: Option<Log>,
+    /// The log with the appends that a full disk has dropped. The tree may have applied them, so a snapshot can
+    /// contain them until the member reloads its tree or appends again.
+    pub log_with_dropped: Option<Log>,
     /// The last zxid that the member's disk reported as durable.
     pub durable: i64,
     /// The durable `acceptedEpoch`.
@@ -85,6 +88,7 @@ impl MemberRecord {
         MemberRecord {
             log: Log::new(),
             previous_log: None,
+            log_with_dropped: None,
             durable: 0,
             accepted: 0,
             current: 0,
@@ -116,6 +120,7 @@ impl MemberRecord {
     /// Records that the member has lost everything that was on its disk.
     pub fn record_data_loss(&mut self) {
         self.log.clear();
+        self.log_with_dropped = None;
         (self.previous_log, self.durable, self.delivered) = (None, 0, 0);
         (self.accepted, self.current, self.wiped, self.damaged) = (0, 0, true, false);
     }

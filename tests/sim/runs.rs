@@ -208,6 +208,24 @@ fn a_local_session_waits_for_a_latch_while_the_leader_is_silent() {
     run(&Plan::searched(268)).unwrap_or_else(|what| panic!("{what}"));
 }
 
+/// A follower applies a DIFF that its full disk cannot log, writes a snapshot of that tree, and crashes.
+#[test]
+fn a_snapshot_that_is_ahead_of_a_full_log_is_a_valid_history() {
+    run(&Plan::searched(12881)).unwrap_or_else(|what| panic!("{what}"));
+}
+
+/// After a pause, the leader reads the last ping of a latch's holder, whose close is lost.
+#[test]
+fn an_old_ping_on_an_open_connection_does_not_end_the_doubt_about_a_latch_owner() {
+    run(&Plan::searched(13187)).unwrap_or_else(|what| panic!("{what}"));
+}
+
+/// A cloned member elects a leader while the member with the same id is down.
+#[test]
+fn a_restarted_voter_joins_a_winner_that_has_no_quorum_without_it() {
+    run(&Plan::searched(19491)).unwrap_or_else(|what| panic!("{what}"));
+}
+
 /// Without faults, the ensemble elects exactly one leader and serves its clients.
 #[test]
 fn an_ensemble_without_faults_serves() {

@@ -16,10 +16,9 @@ impl Check for RecoveryIsReplay {
         let Observation::Recovered { who, last, found, .. } = seen else { return Ok(()) };
         let page = &view.book.members[*who];
         let state = dump(&found.tree, &found.sessions);
-        // A crash during a truncation or snapshot installation may leave either the old log or the new one,
-        // so both are tried.
-        let mut nearest = String::new();
-        for log in page.previous_log.iter().chain([&page.log]) {
+        // A crash may leave an earlier version of the history on disk, so each one is tried.
+        let mut nearest = "the history does not have that zxid".to_owned();
+        for log in page.previous_log.iter().chain(&page.log_with_dropped).chain([&page.log]) {
             if *last > 0 && history::entry(log, *last).is_none() {
                 continue;
             }

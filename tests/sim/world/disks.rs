@@ -46,6 +46,7 @@ impl World {
                 let before = history::last(&page.log);
                 let zxid = p.zxid.0;
                 history::push(&mut page.log, zxid, p.bytes.clone());
+                page.log_with_dropped = None;
                 (who, zxid, &p.bytes[..]).hash(&mut self.hash);
                 self.see(&Observation::Appended { who, before, zxid });
             }
@@ -208,6 +209,7 @@ impl World {
             DiskDone::Reloaded { last, recovered, .. } => {
                 let page = &mut self.book.members[who];
                 page.previous_log = None;
+                page.log_with_dropped = None;
                 page.durable = last.get().0;
                 page.delivered = 0;
                 let (last, least) = (last.get().0, history::last(&page.log));
@@ -222,6 +224,9 @@ impl World {
             DiskDone::Settled { last } => {
                 let page = &mut self.book.members[who];
                 let end = count_up_to(&page.log, last.get().0);
+                if end < page.log.len() {
+                    page.log_with_dropped = Some(page.log.clone());
+                }
                 page.log.truncate(end);
             }
             _ => {}

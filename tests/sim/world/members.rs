@@ -321,12 +321,11 @@ impl World {
     /// Updates a member's record to match what recovery found on the disk. `last` is the last recovered zxid.
     pub(super) fn record_recovery(&mut self, who: MemberIndex, last: i64) {
         let page = &mut self.book.members[who];
-        // A crash during a truncation or snapshot installation may have left the old log on disk.
-        if let Some(before) = page.previous_log.take()
-            && history::entry(&page.log, last).is_none()
-            && history::entry(&before, last).is_some()
-        {
-            page.log = before;
+        // A crash may have left an earlier version of the history on disk.
+        for before in [page.previous_log.take(), page.log_with_dropped.take()].into_iter().flatten() {
+            if history::entry(&page.log, last).is_none() && history::entry(&before, last).is_some() {
+                page.log = before;
+            }
         }
         let end = history::count_up_to(&page.log, last);
         page.log.truncate(end);
