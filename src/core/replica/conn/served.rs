@@ -22,6 +22,29 @@ pub(super) struct Service {
     is_parked: AtomicBool,
 }
 
+impl Service {
+    /// Records a request. A gap of `patience` before it is a silence.
+    #[inline]
+    fn record(&self, now: Instant, patience: Duration) {
+        let previous = Instant(self.last_request.load(Relaxed).max(self.greeted.load(Relaxed)));
+        // Two silences in a row count as one, or a live client that always pings so rarely would never be served.
+        if now.since(previous) >= patience && self.has_settled(previous) {
+            self.since.store(now.0, Relaxed);
+        }
+        self.last_request.store(now.0, Relaxed);
+    }
+
+    fn has_settled(&self, at: Instant) -> bool {
+        let since = Instant(self.since.load(Relaxed));
+        since.0 == 0 || at.since(since) >= SETTLING_TIME
+    }
+
+    fn last_served(&self) -> Option<Instant> {
+        let last = Instant(self.last_request.load(Relaxed));
+        (last.0 != 0 && self.has_settled(last)).then_some(last)
+    }
+}
+
 impl Conn {
     pub(super) fn record_connect_request(&self, now: Instant) {
         self.service.greeted.store(now.0, Relaxed);
@@ -30,14 +53,8 @@ impl Conn {
     /// Called for each frame after the connect response.
     #[inline]
     pub(super) fn record_request(&self, now: Instant) {
-        let previous =
-            Instant(self.service.last_request.load(Relaxed).max(self.service.greeted.load(Relaxed)));
-        let patience =
-            Duration::from_millis(u64::from(self.session().map_or(0, |it| it.timeout_ms())) * 2 / 3);
-        if now.since(previous) >= patience {
-            self.service.since.store(now.0, Relaxed);
-        }
-        self.service.last_request.store(now.0, Relaxed);
+        let timeout_ms = u64::from(self.session().map_or(0, |it| it.timeout_ms()));
+        self.service.record(now, Duration::from_millis(timeout_ms * 2 / 3));
     }
 
     /// Returns the last time at which the client is known to have used its session on this connection.
@@ -45,9 +62,7 @@ impl Conn {
         if mutant::on("resume-ends-latch-doubt") {
             return self.session().map(|session| Instant::from_millis(session.heard_ms()));
         }
-        let last = Instant(self.service.last_request.load(Relaxed));
-        let has_settled = last.since(Instant(self.service.since.load(Relaxed))) >= SETTLING_TIME;
-        (last.0 != 0 && has_settled).then_some(last)
+        self.service.last_served()
     }
 
     pub(crate) fn set_parked(&self, is_parked: bool) {
@@ -57,5 +72,30 @@ impl Conn {
     /// Returns whether a listing of a latch is waiting, and with it all later requests.
     pub fn is_parked(&self) -> bool {
         self.service.is_parked.load(Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether each of the requests, which arrive at these milliseconds, counts as service.
+    fn counted<const N: usize>(arrivals: [u64; N]) -> [bool; N] {
+        let service = Service::default();
+        arrivals.map(Instant::from_millis).map(|now| {
+            service.record(now, Duration::from_secs(4));
+            service.last_served() == Some(now)
+        })
+    }
+
+    #[test]
+    fn the_requests_that_end_a_silence_do_not_count() {
+        assert_eq!(counted([1000, 3000, 7000, 7100, 7200]), [true, true, false, false, true]);
+    }
+
+    #[test]
+    fn a_client_that_is_always_silent_between_its_requests_is_served() {
+        assert_eq!(counted([1000, 5000, 9000, 13_000, 17_000]), [true, false, true, false, true]);
+        assert_eq!(counted([1000, 5000, 5001, 9001, 9002]), [true, false, false, true, true]);
     }
 }
